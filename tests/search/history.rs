@@ -1,11 +1,13 @@
 //! Records the leaders and committed entries along one path of the state-space search, and checks the safety properties
-//! that involve more than one node (Figure 3 of the Raft paper).
+//! that involve more than one node (Figure 3 of the Raft paper). A *path* is a sequence of moves, such as message
+//! deliveries and crashes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::cluster_state::{ClusterState, Node};
 use super::hashing::{Permutation, StateHasher};
+use crate::raft::Raft;
 use crate::types::{Entry, EntryId, NodeId, Role, Term};
 use crate::verify::property::Property;
 
@@ -13,52 +15,78 @@ use crate::verify::property::Property;
 pub struct History {
     /// Every leader so far, with its log at the time of its election.
     leaders: BTreeMap<(Term, NodeId), Arc<[EntryId]>>,
-    /// Every committed entry, with the lowest term in which any node treated it as committed.
-    committed_entries: Vec<(Entry, Term)>,
+    committed_entries: Vec<CommittedEntry>,
+}
+
+#[derive(Clone, Debug)]
+struct CommittedEntry {
+    entry: Entry,
+    /// The lowest term in which any node treated the entry as committed.
+    commit_term: Term,
 }
 
 impl History {
     /// Adds the state to the history, and returns the violated properties.
-    pub fn observe(&mut self, ClusterState { nodes, .. }: &ClusterState) -> Vec<Property> {
+    pub fn observe(&mut self, cluster: &ClusterState) -> Vec<Property> {
         let mut violations = Vec::new();
-        for (id, node) in nodes {
+        for (&id, node) in &cluster.nodes {
             let Some(raft) = &node.raft else { continue };
-            let (term, log) = (raft.current_term(), raft.log());
-            if raft.role() == Role::Leader && !self.leaders.contains_key(&(term, *id)) {
-                if self.leaders.range((term, NodeId(0))..(term + 1, NodeId(0))).next().is_some() {
-                    violations.push(Property::ElectionSafety);
-                }
-                // Reconstruct the log at the time of the election by leaving out the entries of the leader's own term.
-                let earlier_entries = log.range(1, log.last().index).map(|entry| entry.id).filter(|id| id.term < term);
-                self.leaders.insert((term, *id), earlier_entries.collect());
+            if raft.role() == Role::Leader {
+                self.record_leader(id, raft, &mut violations);
             }
-            for entry in log.range(1, raft.commit_index()) {
-                if let Some((_, commit_term)) = self.committed_entries.iter_mut().find(|(other, _)| other == entry) {
-                    *commit_term = term.min(*commit_term);
-                    continue;
-                }
-                if self.committed_entries.iter().any(|(other, _)| other.id.index == entry.id.index) {
-                    violations.push(Property::StateMachineSafety);
-                }
-                self.committed_entries.push((entry.clone(), term));
-            }
+            self.record_committed_entries(raft, &mut violations);
         }
-        let lacks_committed_entry = |((term, _), log): (&(Term, NodeId), &Arc<[EntryId]>)| {
-            self.committed_entries.iter().any(|(entry, commit_term)| commit_term < term && !log.contains(&entry.id))
-        };
-        if self.leaders.iter().any(lacks_committed_entry) {
-            violations.push(Property::LeaderCompleteness);
-        }
-        let logs: Vec<&Vec<Entry>> = nodes.values().map(|node: &Arc<Node>| &node.disk.entries).collect();
-        for (index, log) in logs.iter().enumerate() {
-            for other_log in &logs[index + 1..] {
-                let last_match = log.iter().zip(*other_log).rposition(|(left, right)| left.id == right.id);
-                if last_match.is_some_and(|last_match| log[..=last_match] != other_log[..=last_match]) {
-                    violations.push(Property::LogMatching);
-                }
-            }
-        }
+
+        self.check_leader_completeness(&mut violations);
+        check_log_matching(cluster, &mut violations);
         violations
+    }
+
+    /// Checks Election Safety: at most one leader is elected in a term.
+    fn record_leader(&mut self, id: NodeId, raft: &Raft, violations: &mut Vec<Property>) {
+        let term = raft.current_term();
+        if self.leaders.contains_key(&(term, id)) {
+            return;
+        }
+
+        let keys_of_term = (term, NodeId(0))..(term + 1, NodeId(0));
+        let term_has_other_leader = self.leaders.range(keys_of_term).next().is_some();
+        if term_has_other_leader {
+            violations.push(Property::ElectionSafety);
+        }
+
+        // Reconstruct the log at the time of the election by leaving out the entries of the leader's own term.
+        let log = raft.log();
+        let earlier_entries = log.range(1, log.last().index).map(|entry| entry.id).filter(|id| id.term < term);
+        self.leaders.insert((term, id), earlier_entries.collect());
+    }
+
+    /// Checks State Machine Safety: no two different entries are committed at the same index.
+    fn record_committed_entries(&mut self, raft: &Raft, violations: &mut Vec<Property>) {
+        let term = raft.current_term();
+        for entry in raft.log().range(1, raft.commit_index()) {
+            if let Some(known) = self.committed_entries.iter_mut().find(|known| known.entry == *entry) {
+                known.commit_term = known.commit_term.min(term);
+                continue;
+            }
+
+            if self.committed_entries.iter().any(|known| known.entry.id.index == entry.id.index) {
+                violations.push(Property::StateMachineSafety);
+            }
+            self.committed_entries.push(CommittedEntry { entry: entry.clone(), commit_term: term });
+        }
+    }
+
+    /// An entry that is committed in some term must be in the logs of the leaders of all later terms.
+    fn check_leader_completeness(&self, violations: &mut Vec<Property>) {
+        for (&(leader_term, _), leader_log) in &self.leaders {
+            for CommittedEntry { entry, commit_term } in &self.committed_entries {
+                if *commit_term < leader_term && !leader_log.contains(&entry.id) {
+                    violations.push(Property::LeaderCompleteness);
+                    return;
+                }
+            }
+        }
     }
 
     /// Hashes the parts of the history that can still cause a violation.
@@ -68,21 +96,40 @@ impl History {
     /// the violation in that order.
     pub fn state_hash(&self, nodes: &BTreeMap<NodeId, Arc<Node>>, permutation: &Permutation) -> u128 {
         let mut hasher = StateHasher::new();
+
         // Skip the leaders of terms that all nodes have left, because no second leader can be elected there.
         let min_term = nodes.values().map(|node| node.disk.current_term).min().unwrap_or_default();
-        let leader_hashes = self.leaders.range((min_term, NodeId(0))..).map(|((term, id), _)| {
-            let mut leader_hasher = StateHasher::new();
-            leader_hasher.add(term << 8 | permutation.encode_node(*id));
-            leader_hasher.finish() as u64
-        });
-        // Sum the hashes, so that their order does not matter.
-        hasher.add(leader_hashes.fold(0, u64::wrapping_add));
-        let entry_hashes = self.committed_entries.iter().map(|(entry, commit_term)| {
-            let mut entry_hasher = StateHasher::new();
-            entry_hasher.add(permutation.encode_entry(entry) ^ commit_term << 56);
-            entry_hasher.finish() as u64
-        });
-        hasher.add(entry_hashes.fold(0, u64::wrapping_add));
+        let leaders = self.leaders.range((min_term, NodeId(0))..);
+        hasher.add(unordered_hash(leaders.map(|(&(term, id), _)| term << 8 | permutation.encode_node(id))));
+
+        let entries = self.committed_entries.iter();
+        hasher
+            .add(unordered_hash(entries.map(|known| permutation.encode_entry(&known.entry) ^ known.commit_term << 56)));
         hasher.finish()
     }
+}
+
+/// If two logs have an entry with the same index and term, they must be identical up to that entry.
+fn check_log_matching(cluster: &ClusterState, violations: &mut Vec<Property>) {
+    let logs: Vec<&Vec<Entry>> = cluster.nodes.values().map(|node| &node.disk.entries).collect();
+    for (index, &log) in logs.iter().enumerate() {
+        for &other_log in &logs[index + 1..] {
+            let last_match = log.iter().zip(other_log).rposition(|(left, right)| left.id == right.id);
+            let Some(last_match) = last_match else { continue };
+            if log[..=last_match] != other_log[..=last_match] {
+                violations.push(Property::LogMatching);
+            }
+        }
+    }
+}
+
+/// Sums the hashes of the values, so that their order does not matter.
+fn unordered_hash(values: impl Iterator<Item = u64>) -> u64 {
+    let mut sum: u64 = 0;
+    for value in values {
+        let mut hasher = StateHasher::new();
+        hasher.add(value);
+        sum = sum.wrapping_add(hasher.finish() as u64);
+    }
+    sum
 }

@@ -13,25 +13,34 @@
 //! - Duplicate messages are dropped, and so are replies that can no longer have an effect.
 //! - A state is skipped if an earlier state had the same node states and a superset of its messages.
 //!
-//! The search for violations uses three nodes. `bfs.rs` has the algorithm, `cluster_state.rs` the model of the cluster,
-//! `history.rs` the safety checks, and `state_hash.rs` the hash of a node.
+//! The search for violations uses three nodes. Read `bfs.rs` first, which has the algorithm. It uses:
+//!
+//! - `search_state.rs` for the moves that a state allows, and `goal.rs` for the goal;
+//! - `cluster_state.rs` for the model of the cluster, and `history.rs` for the safety checks;
+//! - `cluster_hash.rs`, `state_hash.rs` and `hashing.rs` to recognize equal states;
+//! - `solution.rs` to convert the moves that it has found to a story.
 //!
 //! `LEVEL` selects levels by a prefix of their file name. To prove the minimum of the level "gone" and print its
 //! shortest story, run `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
 
 mod bfs;
+mod cluster_hash;
 mod cluster_state;
+mod goal;
 pub mod hashing;
 mod history;
+mod search_state;
+mod solution;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{env, fs};
 
-use bfs::{Bounds, search};
+use bfs::search;
 use cluster_state::{ClusterState, Envelope, Move};
 use history::History;
+use search_state::Bounds;
 
 use super::instruction::Instruction;
 use super::judge;
@@ -59,37 +68,6 @@ fn no_story_of_two_terms_violates_safety() {
     assert_eq!((result.complete, result.story), (true, None));
 }
 
-/// Checks that each selected level can be solved in its stated number of moves, and not in fewer. `is_selected`
-/// receives the level's file name and its stated number of moves.
-fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
-    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("client/stories/levels");
-    let mut checked_count = 0;
-    for file in visible_entries(&dir) {
-        let (name, text) = (file.file_name().display().to_string(), fs::read_to_string(file.path()).unwrap());
-        let last_goal =
-            text.lines().filter_map(|line| line.strip_prefix("goal ")).next_back().expect("a level has a goal");
-        let min_moves: usize = last_goal.split(' ').next().unwrap().parse().expect("the last goal has a move count");
-        if !is_selected(&name, min_moves) {
-            continue;
-        }
-        let shorter_search = search(&text, Bounds { moves: min_moves - 1, ..Bounds::default() }).unwrap();
-        assert_eq!(
-            (shorter_search.depth, &shorter_search.story),
-            (min_moves - 1, &None),
-            "{name} has a shorter solution"
-        );
-        // Now find one solution with `min_moves` moves. For speed, allow no client requests and at most one crash.
-        let tight_bounds = |crashes| Bounds { moves: min_moves, crashes, appends: 0, reads: 0, ..Bounds::default() };
-        let solution = [0, 1].into_iter().find_map(|crashes| search(&text, tight_bounds(crashes)).unwrap().story);
-        let story = solution.unwrap_or_else(|| panic!("{name} cannot be solved in {min_moves} moves")).join("\n");
-        let score = super::story(&format!("{text}{story}")).score.unwrap();
-        assert_eq!(score.reached, Some(min_moves as u64), "playing this solution does not solve {name}:\n{story}");
-        println!("{name}: {min_moves} moves, after {} states\n{story}\n", shorter_search.states);
-        checked_count += 1;
-    }
-    assert!(checked_count > 0, "no level was selected");
-}
-
 #[test]
 fn no_easy_level_can_be_solved_in_fewer_moves() {
     check_levels(|_, min_moves| min_moves <= 8);
@@ -100,6 +78,56 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
 fn no_level_can_be_solved_in_fewer_moves() {
     let name_prefix = env::var("LEVEL").unwrap_or_default();
     check_levels(|name, _| name.starts_with(&name_prefix));
+}
+
+/// Checks the levels that `is_selected` accepts. It receives the level's file name and its stated number of moves.
+fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("client/stories/levels");
+    let mut checked_count = 0;
+    for file in visible_entries(&dir) {
+        let name = file.file_name().display().to_string();
+        let text = fs::read_to_string(file.path()).unwrap();
+        let min_moves = stated_min_moves(&text);
+        if is_selected(&name, min_moves) {
+            check_level(&name, &text, min_moves);
+            checked_count += 1;
+        }
+    }
+    assert!(checked_count > 0, "no level was selected");
+}
+
+/// Returns the number in the level's last goal, such as the 7 of `goal 7 see TRUNCATE`.
+fn stated_min_moves(level: &str) -> usize {
+    let mut goals = level.lines().filter_map(|line| line.strip_prefix("goal "));
+    let last_goal = goals.next_back().expect("a level has a goal");
+    let first_word = last_goal.split(' ').next().unwrap();
+    first_word.parse().expect("the last goal has a move count")
+}
+
+/// Checks that the level can be solved in `min_moves` moves, and not in fewer.
+fn check_level(name: &str, text: &str, min_moves: usize) {
+    let shorter_search = search(text, Bounds { moves: min_moves - 1, ..Bounds::default() }).unwrap();
+    assert_eq!((shorter_search.depth, &shorter_search.story), (min_moves - 1, &None), "{name} has a shorter solution");
+
+    let Some(solution) = find_solution(text, min_moves) else {
+        panic!("{name} cannot be solved in {min_moves} moves");
+    };
+    let story = solution.join("\n");
+    let score = super::story(&format!("{text}{story}")).score.unwrap();
+    assert_eq!(score.reached, Some(min_moves as u64), "playing this solution does not solve {name}:\n{story}");
+
+    println!("{name}: {min_moves} moves, after {} states\n{story}\n", shorter_search.states);
+}
+
+/// Returns the commands of one solution. For speed, it allows no client requests and at most one crash.
+fn find_solution(level: &str, moves: usize) -> Option<Vec<String>> {
+    for crashes in [0, 1] {
+        let bounds = Bounds { moves, crashes, appends: 0, reads: 0, ..Bounds::default() };
+        if let Some(commands) = search(level, bounds).unwrap().story {
+            return Some(commands);
+        }
+    }
+    None
 }
 
 /// Plays the story, and returns the nodes that are running at its end.
@@ -116,57 +144,86 @@ pub fn nodes_after_story(story: &str) -> Vec<Raft> {
 /// nodes' log output.
 #[test]
 fn search_model_matches_virtual_cluster() {
-    let (mut violation_count, properties) = (0, [Property::ElectionSafety, Property::LeaderCompleteness]);
+    let mut violation_count = 0;
     for seed in 0..case_count(50) {
         println!("seed {seed}");
-        let mut rng = Random::from_seed(seed);
-        let mut cluster = VirtualCluster::default();
-        // Inject one of the bugs 1 to 7 for most seeds, so that violations occur.
-        let bug = if seed % 8 == 0 { String::new() } else { format!(" bug={}", seed % 8) };
-        let create_command = format!("lab 3 pre-vote=off{bug}");
-        cluster.execute_instruction(&Instruction::read(&create_command, Members::default(), &[]).unwrap()).unwrap();
-        let (mut state, mut history) = (ClusterState::from_cluster(&cluster), History::default());
-        let (mut events, mut search_violations) = (Vec::new(), BTreeSet::new());
-        for _ in 0..60 {
-            let id = NodeId(1 + rng.below(3));
-            let should_deliver = !cluster.in_flight.is_empty() && rng.below(3) > 0;
-            if should_deliver {
-                let envelope = cluster.in_flight.remove(rng.below(cluster.in_flight.len() as u64) as usize);
-                let message = peer::decode(&envelope.line).unwrap();
-                let is_same_message = |other: &Arc<Envelope>| {
-                    (other.link, other.hello, &other.message) == (envelope.link, envelope.hello, &message)
-                };
-                let index = state.in_flight.iter().position(is_same_message).expect("the model sent the message too");
-                state.apply(Move::Deliver(index));
-                // The virtual cluster consumes a delivered message, so remove the message from the model too.
-                let index = state.in_flight.iter().position(is_same_message).expect("the model keeps the message");
-                state.in_flight.remove(index);
-                cluster.deliver(envelope).unwrap();
-            } else if cluster.raft(id).is_none() {
-                state.apply(Move::Restart(id));
-                cluster.restart(id).unwrap();
-            } else if rng.below(8) == 0 {
-                state.apply(Move::Crash { id, undetected: false });
-                cluster.crash(id, 0).unwrap();
-            } else {
-                state.apply(Move::Timer(id));
-                cluster.fire_timer(id).unwrap();
-            }
-            assert_eq!(state.unpermuted_hashes(), ClusterState::from_cluster(&cluster).unpermuted_hashes());
+        violation_count += compare_random_run(seed);
+    }
+    assert!(violation_count > 10, "the checker found only {violation_count} violations");
+}
 
-            let trace = std::mem::take(&mut cluster.trace).into_iter();
-            events.extend(
-                trace.filter_map(|item| if let TraceItem::Logged(event, _) = item { Some(event) } else { None }),
-            );
-            search_violations.extend(history.observe(&state));
-            for property in properties {
-                // Compare in one direction only. `judge` has only the log output, so it may miss a violation once log
-                // lines contradict each other.
-                let violation = judge::first_violation(property, events.iter().enumerate());
-                assert!(violation.is_none() || search_violations.contains(&property), "{property}: {violation:?}");
-                violation_count += usize::from(violation.is_some());
+/// Compares the model with the virtual cluster after each of 60 random moves. Returns how often `judge` reported a
+/// violation.
+fn compare_random_run(seed: u64) -> usize {
+    let mut rng = Random::from_seed(seed);
+
+    // Inject one of the bugs 1 to 7 for most seeds, so that violations occur.
+    let bug = if seed.is_multiple_of(8) { String::new() } else { format!(" bug={}", seed % 8) };
+    let create_command = format!("lab 3 pre-vote=off{bug}");
+    let mut cluster = VirtualCluster::default();
+    cluster.execute_instruction(&Instruction::read(&create_command, Members::default(), &[]).unwrap()).unwrap();
+    let mut model = ClusterState::from_cluster(&cluster);
+
+    let mut history = History::default();
+    let mut search_violations = BTreeSet::new();
+    let mut events = Vec::new();
+    let mut violation_count = 0;
+    for _ in 0..60 {
+        apply_random_move(&mut rng, &mut model, &mut cluster);
+        assert_eq!(model.unpermuted_hashes(), ClusterState::from_cluster(&cluster).unpermuted_hashes());
+
+        for item in std::mem::take(&mut cluster.trace) {
+            if let TraceItem::Logged(event, _) = item {
+                events.push(event);
+            }
+        }
+        search_violations.extend(history.observe(&model));
+
+        // Compare in one direction only. `judge` has only the log output, so it may miss a violation once log lines
+        // contradict each other.
+        for property in [Property::ElectionSafety, Property::LeaderCompleteness] {
+            let violation = judge::first_violation(property, events.iter().enumerate());
+            if violation.is_some() {
+                assert!(search_violations.contains(&property), "{property}: {violation:?}");
+                violation_count += 1;
             }
         }
     }
-    assert!(violation_count > 10, "the checker found only {violation_count} violations");
+    violation_count
+}
+
+fn apply_random_move(rng: &mut Random, model: &mut ClusterState, cluster: &mut VirtualCluster) {
+    let id = NodeId(1 + rng.below(3));
+    let should_deliver = !cluster.in_flight.is_empty() && rng.below(3) > 0;
+
+    if should_deliver {
+        let position = rng.below(cluster.in_flight.len() as u64) as usize;
+        deliver_in_both(position, model, cluster);
+    } else if cluster.raft(id).is_none() {
+        model.apply(Move::Restart(id));
+        cluster.restart(id).unwrap();
+    } else if rng.below(8) == 0 {
+        model.apply(Move::Crash { id, undetected: false });
+        cluster.crash(id, 0).unwrap();
+    } else {
+        model.apply(Move::Timer(id));
+        cluster.fire_timer(id).unwrap();
+    }
+}
+
+/// Delivers the message at this position of `cluster.in_flight`, and the same message in the model.
+fn deliver_in_both(position: usize, model: &mut ClusterState, cluster: &mut VirtualCluster) {
+    let envelope = cluster.in_flight.remove(position);
+    let message = peer::decode(&envelope.line).unwrap();
+    let is_same_message = |other: &Arc<Envelope>| {
+        other.link == envelope.link && other.hello == envelope.hello && other.message == message
+    };
+
+    let index = model.in_flight.iter().position(is_same_message).expect("the model sent the message too");
+    model.apply(Move::Deliver(index));
+
+    // The virtual cluster consumes a delivered message, so remove the message from the model too.
+    let index = model.in_flight.iter().position(is_same_message).expect("the model keeps the message");
+    model.in_flight.remove(index);
+    cluster.deliver(envelope).unwrap();
 }

@@ -1,6 +1,9 @@
 //! Hashes the state of a Raft node for the state-space search. The hash covers only the fields that affect the node's
 //! future behaviour, so the search treats two nodes with the same hash as equal.
 //!
+//! Node ids are hashed through a *permutation*, a renumbering of the nodes (`hashing.rs`). Small numbers are packed
+//! into one `u64` before they are hashed, as in `term << 8 | vote`.
+//!
 //! # How to add a node field in `src/raft`
 //!
 //! 1. Do not make it `pub`, because a released struct gets no new public field.
@@ -9,10 +12,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Raft, State};
+use super::{Raft, State, Tally};
 use crate::event::PeerState;
 use crate::play::search::hashing::{Permutation, StateHasher};
 use crate::play::search::nodes_after_story;
+use crate::raft::leader::Leader;
 use crate::raft::progress::Mode;
 use crate::types::{NodeId, Term};
 
@@ -72,61 +76,89 @@ impl Raft {
     /// and `n << 60` identifies the role.
     pub(crate) fn hash_state(&self, permutation: &Permutation, hasher: &mut StateHasher) {
         hasher.add(self.current_term << 8 | permutation.encode_optional_node(self.voted_for));
-        self.log.range(1, self.log.last().index).for_each(|entry| hasher.add(permutation.encode_entry(entry)));
+        for entry in self.log.range(1, self.log.last().index) {
+            hasher.add(permutation.encode_entry(entry));
+        }
         hasher.add(1 << 63 | self.commit_index);
-        let connected = self.links.iter().filter(|(_, link)| **link == PeerState::Connected);
-        hasher.add(
-            permutation.encode_node_set(connected.map(|(peer, _)| peer)) << 8
-                | permutation.encode_node_set(self.links.keys()),
-        );
-        let (trust, peers) = (&self.trust, self.peers());
-        let trusted = permutation.encode_node_set(peers.iter().filter(|peer| trust.trusted_disk_of(**peer).is_some()));
-        let ever_trusted =
-            permutation.encode_node_set(peers.iter().filter(|peer| trust.last_trusted_disk_of(**peer).is_some()));
-        hasher.add(permutation.encode_identity(trust.identity()) << 16 | trusted << 8 | ever_trusted);
+
+        hasher.add(self.encode_links(permutation));
+        hasher.add(self.encode_trust(permutation));
+
         match &self.state {
             State::Follower { leader } => hasher.add(1 << 60 | permutation.encode_optional_node(*leader)),
             State::PreCandidate(tally) | State::Candidate(tally) => {
-                let encode_voters = |granted| {
-                    permutation.encode_node_set(
-                        tally.ballots.iter().filter(move |(_, vote)| **vote == granted).map(|ballot| ballot.0),
-                    )
-                };
-                hasher.add(2 << 60 | encode_voters(true) << 8 | encode_voters(false));
+                hasher.add(2 << 60 | encode_votes(tally, permutation));
             }
             State::Leader(leader) => {
                 hasher.add(3 << 60);
-                // The hashes are summed, so that the order of the peers does not matter.
-                let peer_hashes = leader.progress.iter().map(|(peer, progress)| {
-                    let mut peer_hasher = StateHasher::new();
-                    peer_hasher
-                        .add(permutation.encode_node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
-                    let is_new_round = u64::from(leader.round > progress.acknowledged_round);
-                    peer_hasher.add(progress.acknowledged_index << 40 | is_new_round << 20 | progress.commit_sent);
-                    peer_hasher.add(match progress.mode {
-                        Mode::Probe { in_flight } => u64::from(in_flight),
-                        Mode::Pipeline => 2,
-                        Mode::Snapshot { .. } => unreachable!("the search takes no snapshots"),
-                    });
-                    peer_hasher.finish() as u64
-                });
-                hasher.add(peer_hashes.fold(0, u64::wrapping_add));
+                hasher.add(hash_progress(leader, permutation));
             }
         }
     }
+
+    /// Encodes which peers are connected, and which have a known link state at all.
+    fn encode_links(&self, permutation: &Permutation) -> u64 {
+        let connected = self.links.iter().filter(|(_, link)| **link == PeerState::Connected).map(|(peer, _)| peer);
+        permutation.encode_node_set(connected) << 8 | permutation.encode_node_set(self.links.keys())
+    }
+
+    /// Encodes what the node knows about its peers' data directories (`src/trust`), which tells it whether a peer has
+    /// lost its data.
+    fn encode_trust(&self, permutation: &Permutation) -> u64 {
+        let peers = self.peers();
+        let trusted = peers.iter().filter(|peer| self.trust.trusted_disk_of(**peer).is_some());
+        let ever_trusted = peers.iter().filter(|peer| self.trust.last_trusted_disk_of(**peer).is_some());
+
+        permutation.encode_identity(self.trust.identity()) << 16
+            | permutation.encode_node_set(trusted) << 8
+            | permutation.encode_node_set(ever_trusted)
+    }
+}
+
+/// Encodes which nodes have granted their vote, and which have denied it.
+fn encode_votes(tally: &Tally, permutation: &Permutation) -> u64 {
+    let granted = tally.ballots.iter().filter(|(_, is_granted)| **is_granted).map(|(voter, _)| voter);
+    let denied = tally.ballots.iter().filter(|(_, is_granted)| !**is_granted).map(|(voter, _)| voter);
+    permutation.encode_node_set(granted) << 8 | permutation.encode_node_set(denied)
+}
+
+/// Hashes what the leader knows about each peer. The hashes are summed, so that the order of the peers does not matter.
+fn hash_progress(leader: &Leader, permutation: &Permutation) -> u64 {
+    let mut sum: u64 = 0;
+    for (peer, progress) in &leader.progress {
+        let is_new_round = u64::from(leader.round > progress.acknowledged_round);
+        let mode = match progress.mode {
+            Mode::Probe { in_flight } => u64::from(in_flight),
+            Mode::Pipeline => 2,
+            Mode::Snapshot { .. } => unreachable!("the search takes no snapshots"),
+        };
+
+        let mut hasher = StateHasher::new();
+        hasher.add(permutation.encode_node(*peer) << 32 | progress.next_index << 16 | progress.match_index);
+        hasher.add(progress.acknowledged_index << 40 | is_new_round << 20 | progress.commit_sent);
+        hasher.add(mode);
+        sum = sum.wrapping_add(hasher.finish() as u64);
+    }
+    sum
 }
 
 /// Parses `Debug` output, and returns `(type name, field name)` for each field. For a field of an enum variant, the
 /// type name is the variant's name.
 fn field_names(text: &str) -> BTreeSet<(String, String)> {
-    let (mut fields, mut enclosing_types, mut word) = (BTreeSet::new(), Vec::new(), String::new());
-    // Skip string literals, which may contain braces and colons.
+    let mut fields = BTreeSet::new();
+    // The names before the braces that are currently open, the innermost last.
+    let mut enclosing_types = Vec::new();
+    let mut word = String::new();
+
+    // Skip string literals, which may contain braces and colons. They are every second piece between quotes.
     for c in text.split('"').step_by(2).flat_map(str::chars) {
         match c {
             '{' => enclosing_types.push(std::mem::take(&mut word)),
             '}' => _ = enclosing_types.pop(),
             ':' if !word.is_empty() => {
-                fields.insert((enclosing_types.last().cloned().unwrap_or_default(), std::mem::take(&mut word)));
+                let type_name = enclosing_types.last().cloned().unwrap_or_default();
+                let field_name = std::mem::take(&mut word);
+                fields.insert((type_name, field_name));
             }
             ' ' => {}
             _ if c.is_alphanumeric() || c == '_' => word.push(c),
@@ -142,13 +174,14 @@ fn every_node_field_is_classified() {
     // This story leaves a leader, a candidate and a follower, so that every type in `FIELDS` occurs.
     let story = "lab 3 pre-vote=off\ntimer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ncrash 3\nrestart 3";
     let all_fields = field_names(&format!("{:?}", nodes_after_story(story)));
+
     for (type_name, hashed, ignored) in FIELDS {
         let listed: BTreeSet<&str> =
             hashed.split(' ').chain(ignored.split(' ')).filter(|field| !field.is_empty()).collect();
         let actual: BTreeSet<&str> = all_fields
             .iter()
             .filter(|(enclosing_type, _)| enclosing_type == type_name)
-            .map(|(_, field)| &**field)
+            .map(|(_, field)| field.as_str())
             .collect();
         assert_eq!(
             actual, listed,

@@ -1,0 +1,112 @@
+//! Converts the moves that the search has found into the commands of a *story*, a script that `client play` runs. For
+//! example, `Move::Timer(NodeId(1))` becomes `timer 1`.
+//!
+//! The search's model of the cluster and the `VirtualCluster` that plays stories keep different lists of messages in
+//! flight. Both are therefore advanced side by side, to find the position of each delivered message in the story.
+
+use std::sync::Arc;
+
+use super::cluster_state::{ClusterState, Envelope, Move};
+use super::search_state::{Problem, SearchState};
+use crate::play::instruction::Instruction;
+use crate::play::state::VirtualCluster;
+use crate::types::NodeId;
+
+/// `cluster` and `state` both describe the cluster before the first move of `path`.
+pub fn moves_to_commands(
+    mut cluster: VirtualCluster,
+    mut state: SearchState,
+    path: &[Move],
+    problem: &Problem,
+) -> Result<Vec<String>, String> {
+    let members = cluster.members();
+    let deliveries = delivered_messages(state.clone(), path, problem);
+
+    let mut lines = Vec::new();
+    for (move_index, &next_move) in path.iter().enumerate() {
+        let commands = match next_move {
+            Move::Timer(id) => vec![format!("timer {}", id.0)],
+            Move::Append(id) => vec![format!("append {0} \"SET {0}\"", id.0)],
+            Move::Read(id) => vec![format!("read {}", id.0)],
+            Move::Crash { id, undetected: false } => vec![format!("crash {}", id.0)],
+            Move::Crash { id, undetected: true } => undetected_crash_commands(&state.cluster, id),
+            Move::Restart(id) => restart_commands(&state.cluster, id),
+            Move::Deliver(index) => {
+                let envelope = &state.cluster.in_flight[index];
+                let commands = deliver_commands(&cluster, envelope, &deliveries[move_index + 1..]);
+                commands.ok_or_else(|| format!("after {lines:?}, {envelope:?} is not in flight"))?
+            }
+        };
+
+        for line in commands {
+            cluster.execute_instruction(&Instruction::read(&line, members, &[])?)?;
+            lines.push(line);
+        }
+        state.replay(next_move, problem);
+    }
+    Ok(lines)
+}
+
+/// Returns, for each move, the message that it delivers, if any.
+fn delivered_messages(mut state: SearchState, path: &[Move], problem: &Problem) -> Vec<Option<Arc<Envelope>>> {
+    let mut deliveries = Vec::new();
+    for &next_move in path {
+        match next_move {
+            Move::Deliver(index) => deliveries.push(Some(state.cluster.in_flight[index].clone())),
+            _ => deliveries.push(None),
+        }
+        state.replay(next_move, problem);
+    }
+    deliveries
+}
+
+/// Cuts the links from the leaders before the crash, so that they do not detect it.
+fn undetected_crash_commands(model: &ClusterState, id: NodeId) -> Vec<String> {
+    let mut leaders = model.running_nodes();
+    leaders.retain(|&peer| peer != id && model.is_leader(peer));
+    vec![format!("cut{}", format_links(&leaders, id)), format!("crash {}", id.0)]
+}
+
+/// Restarts the node, and heals the links that were cut for an undetected crash.
+fn restart_commands(model: &ClusterState, id: NodeId) -> Vec<String> {
+    let mut commands = vec![format!("restart {}", id.0)];
+    let unaware_peers = model.peers_connected_to(id);
+    if !unaware_peers.is_empty() {
+        commands.push(format!("heal{}", format_links(&unaware_peers, id)));
+    }
+    commands
+}
+
+/// Formats links as arguments of a command, each after a space: ` 1->3 2->3`.
+fn format_links(senders: &[NodeId], receiver: NodeId) -> String {
+    senders.iter().map(|sender| format!(" {}->{}", sender.0, receiver.0)).collect()
+}
+
+/// Returns the commands that deliver the message, or `None` if it is not in flight in `cluster`.
+///
+/// A `Move::Deliver` leaves the message in flight, but the command `deliver` consumes it. If `later_deliveries`
+/// contains the same `Arc`, a `duplicate` command therefore comes first.
+fn deliver_commands(
+    cluster: &VirtualCluster,
+    envelope: &Arc<Envelope>,
+    later_deliveries: &[Option<Arc<Envelope>>],
+) -> Option<Vec<String>> {
+    let mut on_link = ClusterState::from_cluster(cluster).in_flight;
+    on_link.retain(|other| other.link == envelope.link);
+    let position = on_link.iter().position(|other| other.message == envelope.message)?;
+
+    // `1->2.3` addresses the third message on the link from node 1 to node 2. A single message needs no number.
+    let (sender, receiver) = envelope.link;
+    let link = format!("{}->{}", sender.0, receiver.0);
+    let numbered_address = format!("{link}.{}", position + 1);
+    let address = if on_link.len() == 1 { &link } else { &numbered_address };
+
+    let is_delivered_again = later_deliveries.iter().flatten().any(|later| Arc::ptr_eq(later, envelope));
+    if is_delivered_again {
+        // After `duplicate`, the link has several messages, so the address needs a number. The copy is queued last, so
+        // the original keeps its position.
+        Some(vec![format!("duplicate {address}"), format!("deliver {numbered_address}")])
+    } else {
+        Some(vec![format!("deliver {address}")])
+    }
+}
