@@ -1,22 +1,26 @@
 //! Tests that `client verify` detects incorrect log output. That command checks Raft's safety properties from the
 //! nodes' log lines. The test takes the output of a correct run, falsifies one field of one line, and expects a
 //! violation. `UNDETECTABLE` lists the exceptions.
+//!
+//! An [`Event`] is a log line in structured form. `falsifications.rs` lists the changes that are tried. A *change* is
+//! named after the line's topic and the falsified field, such as "COMMIT index".
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 
 use crate::event::mark::Marker;
-use crate::event::{EntryText, Event, EventKind, PeerState, Source, Span};
+use crate::event::{Event, EventKind, PeerState};
 use crate::test_util::visible_entries;
 use crate::types::{DiskId, EntryId, NodeId, Role};
 use crate::verify::logs::{LogReader, Verdict, check_properties};
 use crate::verify::property::Property;
 
-use super::runner;
+use super::falsifications::{Falsification, falsifications};
+use super::{runner, transcript_dir};
 
-/// The maximum number of lines to falsify per category. A category is a kind of falsification plus the kind of node
-/// that logged the line, such as "COMMIT index" on a leader.
+/// The maximum number of lines to falsify per category. A category is a change plus the kind of node that logged the
+/// line, such as "COMMIT index" on a leader.
 ///
 /// With a higher limit, the test would fail on two falsifications that `client verify` misses: a REPLICATED line that
 /// names the wrong follower, and a higher term in a node's last HEARTBEAT line.
@@ -92,210 +96,119 @@ const UNDETECTABLE: [(&str, &str); 9] = [
     ("TRUNCATE last", "no other line shows how many entries were removed"),
 ];
 
-/// Formats the events as log output, verifies the output, and returns the violated properties.
-///
-/// The simulated nodes do not log their connections, but production nodes do. So whenever a node starts, this function
-/// adds a PEER line for both ends of each of the node's connections.
-fn violated_properties(events: &[Event]) -> Vec<Property> {
-    let mut markers: BTreeMap<NodeId, Marker> = BTreeMap::new();
-    let mut last_event_and_disk: BTreeMap<NodeId, (Event, DiskId)> = BTreeMap::new();
-    let mut text = String::new();
-    let mut write_line = |event: &Event| {
-        let marker = markers.entry(event.node).or_default();
-        if matches!(event.fact, EventKind::Start { .. }) {
-            *marker = Marker::default();
-        }
-        let _ = writeln!(text, "{event} {}", marker.next(&event.to_string()));
-    };
-    for event in events {
-        write_line(event);
-        let start_disk = if let EventKind::Start { disk: Some(disk), .. } = event.fact { Some(disk) } else { None };
-        let disk = start_disk.unwrap_or_else(|| last_event_and_disk[&event.node].1);
-        last_event_and_disk.insert(event.node, (event.clone(), disk));
-        for (peer_event, peer_disk) in
-            last_event_and_disk.values().filter(|(peer_event, _)| start_disk.is_some() && peer_event.node != event.node)
-        {
-            for (own_event, peer, disk) in [(event, peer_event.node, *peer_disk), (peer_event, event.node, disk)] {
-                let reason = "simulated".to_owned().into();
-                write_line(&Event {
-                    fact: EventKind::Peer { peer, state: PeerState::Connected, why: reason, disk: Some(disk) },
-                    ..own_event.clone()
-                });
-            }
-        }
-    }
-    let mut reader = LogReader::new();
-    reader.read("story.log", text.as_bytes()).unwrap();
-    let logs = reader.finish();
-    assert!(logs.holes.is_empty(), "{:?}", logs.holes);
-    let verdicts = check_properties(&logs).verdicts.into_iter();
-    verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Broken(_))).map(|(property, _)| property).collect()
+/// How many falsified lines of one category `client verify` has detected and missed.
+#[derive(Default)]
+struct Counts {
+    detected: usize,
+    missed: usize,
 }
 
-/// Returns the kind of node that logged `events[index]`: its role or, for a follower, whether it has restarted or
-/// installed a snapshot.
-fn node_kind(events: &[Event], index: usize) -> &'static str {
-    let earlier_events = || events[..index].iter().filter(|event| event.node == events[index].node);
-    match events[index].role {
-        Role::Leader => "leader",
-        Role::Candidate | Role::PreCandidate => "candidate",
-        Role::Follower if earlier_events().any(|event| matches!(event.fact, EventKind::Installed { .. })) => {
-            "installed a snapshot"
-        }
-        Role::Follower
-            if earlier_events().filter(|event| matches!(event.fact, EventKind::Start { .. })).count() > 1 =>
-        {
-            "restarted"
-        }
-        Role::Follower => "follower",
-    }
-}
-
-/// Returns falsified copies of the event, each with the name of its falsification. Each copy differs in one field.
-fn falsified_variants(event: &Event) -> Vec<(&'static str, Event)> {
-    let with_kind = |fact: EventKind| Event { fact, ..event.clone() };
-    let other_nodes = |node: NodeId| (1..=3).map(NodeId).filter(move |other| *other != node);
-    let next_id = |id: EntryId| EntryId::new(id.index + 1, id.term);
-    let mut variants = vec![("term + 1", Event { term: event.term + 1, ..event.clone() })];
-    if event.term > 0 {
-        variants.push(("term - 1", Event { term: event.term - 1, ..event.clone() }));
-    }
-    match event.fact.clone() {
-        EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } if last.index > snapshot.index => {
-            let start = |snapshot, last, sum| {
-                with_kind(EventKind::Start { size, settings: settings.clone(), new_disk, snapshot, last, sum, disk })
-            };
-            variants.push(("last", start(snapshot, EntryId::new(last.index - 1, last.term), sum)));
-            variants.push(("sum", start(snapshot, last, !sum)));
-            variants.push(("snapshot", start(EntryId::new(snapshot.index + 1, last.term), last, sum)));
-        }
-        EventKind::Granted { pre: false, to, term } => {
-            variants.extend(
-                other_nodes(to).map(|to| ("granted to", with_kind(EventKind::Granted { pre: false, to, term }))),
-            );
-        }
-        EventKind::Received { pre: false, from, votes, size } => {
-            let received_from =
-                |from| ("received from", with_kind(EventKind::Received { pre: false, from, votes, size }));
-            variants.extend(other_nodes(from).map(received_from));
-        }
-        EventKind::HeartbeatSent { to } => {
-            variants.push(("sent to", with_kind(EventKind::HeartbeatSent { to: to[1..].to_vec() })))
-        }
-        EventKind::HeartbeatReceived { from } => {
-            variants.extend(
-                other_nodes(from).map(|from| ("received from", with_kind(EventKind::HeartbeatReceived { from }))),
-            );
-        }
-        EventKind::Append { span, source } => {
-            variants.extend(
-                falsified_spans(&span)
-                    .into_iter()
-                    .map(|(name, span)| (name, with_kind(EventKind::Append { span, source }))),
-            );
-            if let Source::Leader(leader) = source {
-                let appended_from =
-                    |leader| with_kind(EventKind::Append { span: span.clone(), source: Source::Leader(leader) });
-                variants.extend(other_nodes(leader).map(|leader| ("from", appended_from(leader))));
-            }
-        }
-        EventKind::Replicated { first, last, on, copies, size } => {
-            let replicated = |first, last, on| with_kind(EventKind::Replicated { first, last, on, copies, size });
-            variants.extend(other_nodes(on).map(|on| ("on", replicated(first, last, on))));
-            variants.push(("entry", replicated(next_id(first), next_id(last), on)));
-        }
-        EventKind::Commit { span } => {
-            variants.extend(
-                falsified_spans(&span).into_iter().map(|(name, span)| (name, with_kind(EventKind::Commit { span }))),
-            );
-        }
-        EventKind::Truncate { first, last, why: reason } => {
-            variants.push((
-                "first",
-                with_kind(EventKind::Truncate { first: next_id(first), last: next_id(last), why: reason.clone() }),
-            ));
-            variants.push(("last", with_kind(EventKind::Truncate { first, last: next_id(last), why: reason })));
-        }
-        EventKind::Compacted { last, sum, bytes, entries } => {
-            variants.push(("sum", with_kind(EventKind::Compacted { last, sum: !sum, bytes, entries })));
-        }
-        EventKind::Installed { last, sum, bytes, from } => {
-            let installed = |last, sum, from| with_kind(EventKind::Installed { last, sum, bytes, from });
-            variants.push(("sum", installed(last, !sum, from)));
-            variants.extend(other_nodes(from).map(|from| ("from", installed(last, sum, from))));
-            variants.push(("index", installed(next_id(last), sum, from)));
-        }
-        _ => {}
-    }
-    variants
-}
-
-/// Returns falsified copies of the entry range in an APPEND or COMMIT line, each with the name of its falsification.
-fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
-    let mut spans = Vec::new();
-    let falsified_text = || EntryText::Text("falsified".into());
-    let with_ids = |first: EntryId, last: EntryId| Span { first, last, ..span.clone() };
-    let shift_index = |id: EntryId, offset: u64| EntryId::new(id.index + offset, id.term);
-    spans.push(("index", with_ids(shift_index(span.first, 1), shift_index(span.last, 1))));
-    if span.first.term > 1 {
-        let in_previous_term = |id: EntryId| EntryId::new(id.index, id.term - 1);
-        spans.push(("entry's term", with_ids(in_previous_term(span.first), in_previous_term(span.last))));
-    }
-    // `opening` and `closing` are the texts of the first and the last entry.
-    if span.first == span.last {
-        spans.push(("text", Span { opening: falsified_text(), closing: falsified_text(), ..span.clone() }));
-    } else {
-        spans.push(("first of range", Span { opening: falsified_text(), ..span.clone() }));
-        spans.push(("last of range", Span { closing: falsified_text(), ..span.clone() }));
-    }
-    if let Some(sum) = span.sum {
-        spans.push(("sum", Span { sum: Some(!sum), ..span.clone() }));
-    }
-    spans
+#[derive(Default)]
+struct Results {
+    /// The keys are made by `category`.
+    counts_by_category: BTreeMap<String, Counts>,
+    /// A description of each missed change that is not in `UNDETECTABLE`.
+    failures: String,
 }
 
 #[test]
 #[ignore = "long"]
 fn verify_detects_falsified_log_lines() {
-    let (mut counts_by_category, mut failures) = (BTreeMap::new(), String::new());
     let error_messages = sample_error_messages();
+    let mut results = Results::default();
     for script in [MAIN_SCRIPT, TRUNCATION_SCRIPT] {
-        check_falsified_lines(&runner::run_script(script), &error_messages, &mut counts_by_category, &mut failures);
+        let events = runner::run_script(script);
+        assert_eq!(violated_properties(&events), []);
+
+        for (index, event) in events.iter().enumerate() {
+            for falsification in falsifications(event) {
+                try_falsification(&events, index, &falsification, &error_messages, &mut results);
+            }
+        }
     }
-    for (category, [detected, missed]) in &counts_by_category {
+
+    let Results { counts_by_category, failures } = results;
+    for (category, Counts { detected, missed }) in &counts_by_category {
         println!("{category:<54} {detected:>3} detected, {missed:>2} missed");
     }
     assert!(failures.is_empty(), "these changes were not detected:\n{failures}");
-    for label in ["leader", "follower", "restarted", "installed a snapshot"] {
-        assert!(
-            counts_by_category.keys().any(|category: &String| category.ends_with(label)),
-            "no line comes from a node of kind {label:?}"
-        );
+
+    for kind in ["leader", "follower", "restarted", "installed a snapshot"] {
+        let is_covered = counts_by_category.keys().any(|category| category.ends_with(kind));
+        assert!(is_covered, "no line comes from a node of kind {kind:?}");
     }
+
     // Keep `UNDETECTABLE` minimal: each change in it must have been missed at least once.
-    for (undetectable_change, _) in UNDETECTABLE {
-        let prefix = format!("{undetectable_change:<36} ");
-        assert!(
-            counts_by_category.iter().any(|(category, [_, missed])| category.starts_with(&prefix) && *missed > 0),
-            "{undetectable_change} is always detected: remove it from UNDETECTABLE"
+    for (change, _) in UNDETECTABLE {
+        let prefix = category(change, "");
+        let was_missed =
+            counts_by_category.iter().any(|(category, counts)| category.starts_with(&prefix) && counts.missed > 0);
+        assert!(was_missed, "{change} is always detected: remove it from UNDETECTABLE");
+    }
+}
+
+/// Replaces `events[index]` with the falsified line, and records whether `client verify` detects it.
+///
+/// For the first try in each category, also checks that inserting `error_messages` as ERROR lines does not change the
+/// verdict.
+fn try_falsification(
+    events: &[Event],
+    index: usize,
+    falsification: &Falsification,
+    error_messages: &[String],
+    results: &mut Results,
+) {
+    let change = change_name(events, index, falsification);
+    let counts = results.counts_by_category.entry(category(&change, node_kind(events, index))).or_default();
+    let earlier_tries = counts.detected + counts.missed;
+    if earlier_tries >= MAX_TRIES_PER_CATEGORY {
+        return;
+    }
+
+    let falsified_event = &falsification.event;
+    let mut falsified_events = events.to_vec();
+    falsified_events[index] = falsified_event.clone();
+    let violations = violated_properties(&falsified_events);
+
+    if violations.is_empty() {
+        counts.missed += 1;
+        let may_be_missed = UNDETECTABLE.iter().any(|(undetectable_change, _)| *undetectable_change == change);
+        if !may_be_missed {
+            let _ = writeln!(results.failures, "{change}\n  {}\n  {falsified_event}", events[index]);
+        }
+    } else {
+        counts.detected += 1;
+    }
+
+    if earlier_tries == 0 {
+        let error_event =
+            |text: &String| Event { fact: EventKind::Error { text: text.clone() }, ..falsified_event.clone() };
+        falsified_events.splice(index + 1..index + 1, error_messages.iter().map(error_event));
+        assert_eq!(
+            violated_properties(&falsified_events),
+            violations,
+            "{falsified_event}, with all ERROR lines after it"
         );
     }
 }
 
-/// Returns messages to insert as ERROR lines, which must not affect the verdict. They are the ERROR lines of the
-/// transcripts, and the message that a leader logs when another node leads the same term.
-fn sample_error_messages() -> Vec<String> {
-    let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/transcripts");
-    let mut error_messages = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
-    let files = visible_entries(dir.as_ref()).map(|file| file.path());
-    for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "txt")) {
-        let text = fs::read_to_string(file).unwrap();
-        error_messages.extend(text.lines().filter_map(|line| Some(line.split_once(" ERROR ")?.1.trim().to_owned())));
+/// The padding aligns the printed table.
+fn category(change: &str, node_kind: &str) -> String {
+    format!("{change:<36} {node_kind}")
+}
+
+fn change_name(events: &[Event], index: usize, falsification: &Falsification) -> String {
+    let mut name = format!("{} {}", falsification.event.fact.topic(), falsification.name);
+
+    // If no other line logs this entry, a wrong text is undetectable. Give that case its own name.
+    if falsification.name == "text" {
+        let entry = last_entry(&events[index]);
+        let line_count = events.iter().filter(|event| last_entry(event) == entry).count();
+        if line_count == 1 {
+            name += " logged once";
+        }
     }
-    error_messages.sort();
-    error_messages.dedup();
-    assert!(error_messages.len() > 10, "{error_messages:?}");
-    error_messages
+    name
 }
 
 /// Returns the last entry of an APPEND or COMMIT line.
@@ -306,50 +219,105 @@ fn last_entry(event: &Event) -> Option<EntryId> {
     }
 }
 
-/// Falsifies each field of each event, one at a time, and verifies the result. Counts the `[detected, missed]` changes
-/// per category, and adds unexpected misses to `failures`. For the first change in each category, also checks that
-/// inserting `error_messages` as ERROR lines does not change the verdict.
-fn check_falsified_lines(
-    events: &[Event],
-    error_messages: &[String],
-    counts_by_category: &mut BTreeMap<String, [usize; 2]>,
-    failures: &mut String,
-) {
-    assert_eq!(violated_properties(events), []);
-    for index in 0..events.len() {
-        for (variant_name, falsified_event) in falsified_variants(&events[index]) {
-            // If no other line logs this entry, a wrong text is undetectable. Give that case its own name.
-            let is_logged_once = variant_name == "text"
-                && events.iter().filter(|other| last_entry(other) == last_entry(&events[index])).count() == 1;
-            let falsification = format!(
-                "{} {variant_name}{}",
-                falsified_event.fact.topic(),
-                if is_logged_once { " logged once" } else { "" }
-            );
-            let category = format!("{falsification:<36} {}", node_kind(events, index));
-            let tried: usize = counts_by_category.get(&category).map_or(0, |counts| counts.iter().sum());
-            if tried >= MAX_TRIES_PER_CATEGORY {
-                continue;
-            }
-            let mut falsified_events = events.to_vec();
-            falsified_events[index] = falsified_event.clone();
-            let violations = violated_properties(&falsified_events);
-            counts_by_category.entry(category).or_default()[usize::from(violations.is_empty())] += 1;
-            if violations.is_empty()
-                && !UNDETECTABLE.iter().any(|(undetectable_change, _)| *undetectable_change == falsification)
-            {
-                let _ = writeln!(failures, "{falsification}\n  {}\n  {falsified_event}", events[index]);
-            }
-            if tried == 0 {
-                let error_event =
-                    |text: &String| Event { fact: EventKind::Error { text: text.clone() }, ..falsified_event.clone() };
-                falsified_events.splice(index + 1..index + 1, error_messages.iter().map(error_event));
-                assert_eq!(
-                    violated_properties(&falsified_events),
-                    violations,
-                    "{falsified_event}, with all ERROR lines after it"
-                );
+/// Returns the kind of node that logged `events[index]`: its role or, for a follower, whether it has restarted or
+/// installed a snapshot.
+fn node_kind(events: &[Event], index: usize) -> &'static str {
+    match events[index].role {
+        Role::Leader => return "leader",
+        Role::Candidate | Role::PreCandidate => return "candidate",
+        Role::Follower => {}
+    }
+
+    let earlier_events = || events[..index].iter().filter(|event| event.node == events[index].node);
+    let has_installed_snapshot = earlier_events().any(|event| matches!(event.fact, EventKind::Installed { .. }));
+    let start_count = earlier_events().filter(|event| matches!(event.fact, EventKind::Start { .. })).count();
+    if has_installed_snapshot {
+        "installed a snapshot"
+    } else if start_count > 1 {
+        "restarted"
+    } else {
+        "follower"
+    }
+}
+
+/// Returns messages to insert as ERROR lines, which must not affect the verdict. They are the ERROR lines of the
+/// transcripts, and the message that a leader logs when another node leads the same term.
+fn sample_error_messages() -> Vec<String> {
+    let mut error_messages = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
+    let files = visible_entries(&transcript_dir()).map(|file| file.path());
+    for file in files.filter(|file| file.extension().is_some_and(|extension| extension == "txt")) {
+        for line in fs::read_to_string(file).unwrap().lines() {
+            if let Some((_, message)) = line.split_once(" ERROR ") {
+                error_messages.push(message.trim().to_owned());
             }
         }
     }
+
+    error_messages.sort();
+    error_messages.dedup();
+    assert!(error_messages.len() > 10, "{error_messages:?}");
+    error_messages
+}
+
+/// Formats the events as log output, verifies the output, and returns the violated properties.
+fn violated_properties(events: &[Event]) -> Vec<Property> {
+    let text = format_log_output(&with_peer_lines(events));
+
+    let mut reader = LogReader::new();
+    reader.read("story.log", text.as_bytes()).unwrap();
+    let logs = reader.finish();
+    assert!(logs.holes.is_empty(), "{:?}", logs.holes);
+
+    let verdicts = check_properties(&logs).verdicts.into_iter();
+    verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Broken(_))).map(|(property, _)| property).collect()
+}
+
+/// The simulated nodes do not log their connections, but production nodes do. So whenever a node starts, this function
+/// adds a PEER line for both ends of each of the node's connections.
+fn with_peer_lines(events: &[Event]) -> Vec<Event> {
+    let mut all_events = Vec::new();
+    let mut last_events: BTreeMap<NodeId, &Event> = BTreeMap::new();
+    let mut disks: BTreeMap<NodeId, DiskId> = BTreeMap::new();
+
+    for event in events {
+        all_events.push(event.clone());
+        last_events.insert(event.node, event);
+
+        let EventKind::Start { disk: Some(disk), .. } = event.fact else {
+            assert!(disks.contains_key(&event.node), "a node's first line must be a START line with a disk: {event}");
+            continue;
+        };
+        disks.insert(event.node, disk);
+        for (&peer, peer_event) in &last_events {
+            if peer != event.node {
+                all_events.push(connected_event(event, peer, disks[&peer]));
+                all_events.push(connected_event(peer_event, event.node, disk));
+            }
+        }
+    }
+    all_events
+}
+
+/// Returns a PEER line with the same time, node, term and role as `last_event`.
+fn connected_event(last_event: &Event, peer: NodeId, peer_disk: DiskId) -> Event {
+    let why = "simulated".to_owned().into();
+    let fact = EventKind::Peer { peer, state: PeerState::Connected, why, disk: Some(peer_disk) };
+    Event { fact, ..last_event.clone() }
+}
+
+/// Formats the events as a node does. Each line ends with a *mark*, which consists of a line number and a checksum.
+fn format_log_output(events: &[Event]) -> String {
+    let mut markers: BTreeMap<NodeId, Marker> = BTreeMap::new();
+    let mut text = String::new();
+    for event in events {
+        let marker = markers.entry(event.node).or_default();
+        if matches!(event.fact, EventKind::Start { .. }) {
+            // The line numbers begin again when a node restarts.
+            *marker = Marker::default();
+        }
+
+        let mark = marker.next(&event.to_string());
+        let _ = writeln!(text, "{event} {mark}");
+    }
+    text
 }

@@ -1,5 +1,7 @@
 //! Tests the inputs that a transcript cannot inject, because the decoder or the handshake rejects them first. A program
 //! that uses the library with its own transport can still pass them to `Raft::step`.
+//!
+//! A transcript is a test script for a simulated cluster. These tests use its commands (`mod.rs`) for their setup.
 
 use super::commands::Interpreter;
 use crate::raft::ready::Input;
@@ -8,15 +10,21 @@ use crate::types::{Command, Entry, EntryId, Hello, NodeId, SnapshotMeta};
 
 /// Runs the setup commands, and then passes an input from `sender` to node_2. Returns node_2's log lines. Panics if
 /// node_2 sends a message, or changes its term, its leader or its log.
-fn ignored_input(setup: &[&str], sender: u64, input: impl FnOnce(Hello) -> Input) -> Vec<String> {
+///
+/// `make_input` receives the sender's handshake.
+fn ignored_input(setup: &[&str], sender: u64, make_input: impl FnOnce(Hello) -> Input) -> Vec<String> {
     let mut interpreter = Interpreter::default();
     for command in setup {
         interpreter.run(command).unwrap();
     }
     let status = interpreter.run("status 2").unwrap();
-    let input = input(Hello { node: NodeId(sender), ..interpreter.cluster.hello(NodeId(sender.clamp(1, 3))) });
-    interpreter.run_and_show("", |cluster| cluster.handle_inputs(NodeId(2), vec![input])).unwrap();
+
+    // A sender outside the cluster uses the handshake of the nearest member, with its own id.
+    let nearest_member = NodeId(sender.clamp(1, 3));
+    let input = make_input(Hello { node: NodeId(sender), ..interpreter.cluster.hello(nearest_member) });
+    interpreter.run_and_show(|cluster| cluster.handle_inputs(NodeId(2), vec![input])).unwrap();
     let lines = std::mem::take(&mut interpreter.output);
+
     assert_eq!(interpreter.run("status 2").unwrap(), status, "{lines:?}");
     assert!(interpreter.cluster.in_flight.is_empty(), "{:?}", interpreter.cluster.in_flight);
     lines
@@ -40,7 +48,8 @@ fn partial_message_from_a_node_that_cannot_be_the_leader_is_ignored() {
     let with_leader = ["cluster 3", "elect 1"].as_slice();
     let without_leader = ["cluster 3", "elect 1", "crash 2", "restart 2"].as_slice();
     for (setup, sender) in [(with_leader, 3), (without_leader, 2), (without_leader, 4)] {
-        assert_eq!(ignored_input(setup, sender, |from| Input::Arriving { from, term: 1 }), [""; 0], "node_{sender}");
+        let lines = ignored_input(setup, sender, |from| Input::Arriving { from, term: 1 });
+        assert_eq!(lines, Vec::<String>::new(), "node_{sender}");
     }
 }
 

@@ -1,6 +1,10 @@
 //! Formats the output of transcript commands: log lines, replies to clients, and the state of the nodes. A transcript
 //! is a test script for a simulated cluster.
+//!
+//! A node *waits for its disk* if the transcript has blocked its writes with `hold-disk`, and one is pending. The node
+//! queues its inputs until that write is synced.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::commands::Interpreter;
@@ -10,23 +14,16 @@ use crate::play::clients::format_list;
 use crate::play::state::{Envelope, TraceItem, VirtualCluster};
 use crate::types::{Entry, EntryId, LOG_KEY, NodeId, Record, Role};
 
-/// Collapses each group of more than 20 consecutive similar lines to its first and last line. Lines are similar if
-/// their first four words match: node, term, role and topic.
-fn collapse_repeated_lines(lines: &[String], indent: &str) -> Vec<String> {
-    let groups = lines.chunk_by(|line, next| line.split_whitespace().take(4).eq(next.split_whitespace().take(4)));
-    groups
-        .flat_map(|group| match group {
-            [first, omitted @ .., last] if group.len() > 20 => {
-                vec![first.clone(), format!("{indent}({} more such lines)", omitted.len()), last.clone()]
-            }
-            _ => group.to_vec(),
-        })
-        .collect()
-}
-
 impl Interpreter {
     /// Runs `action` on the cluster, and adds the resulting log lines, replies and blocked disk writes to the output.
     pub fn run_and_show(
+        &mut self,
+        action: impl FnOnce(&mut VirtualCluster) -> Result<(), String>,
+    ) -> Result<(), String> {
+        self.run_and_show_indented("", action)
+    }
+
+    pub fn run_and_show_indented(
         &mut self,
         indent: &str,
         action: impl FnOnce(&mut VirtualCluster) -> Result<(), String>,
@@ -34,46 +31,58 @@ impl Interpreter {
         let waiting_before = self.nodes_waiting_for_disk();
         action(&mut self.cluster)?;
         let waiting_after = self.nodes_waiting_for_disk();
+
         // Report each node that was already waiting for its disk, and has now queued another input.
         for (id, old_count) in &waiting_before {
-            if waiting_after.iter().any(|(other_id, new_count)| other_id == id && new_count > old_count) {
+            if waiting_after.get(id).is_some_and(|new_count| new_count > old_count) {
                 self.output.push(format!("{indent}({id} waits for its disk; it takes this later)"));
             }
         }
-        let first_new_line = self.output.len();
-        for item in std::mem::take(&mut self.cluster.trace) {
-            match item {
-                TraceItem::Logged(event, line) => {
-                    self.record_event(&event);
-                    self.output.push(format!("{indent}{}", strip_time_and_padding(&line)));
-                }
-                TraceItem::Client { request, answer: Some(answer), .. } => {
-                    self.output.push(format!("{indent}{request}: {}", answer.words));
-                }
-                TraceItem::Client { .. } | TraceItem::Move => {}
+
+        self.show_log_lines_and_replies(indent);
+
+        // Report each node that has started to wait for its disk.
+        for id in waiting_after.keys() {
+            if !waiting_before.contains_key(id) {
+                self.show_pending_write(*id, indent);
             }
-        }
-        let lines = self.output.split_off(first_new_line);
-        self.output.extend(collapse_repeated_lines(&lines, indent));
-        // Report each node that has started to wait for its disk, with the records that it is writing.
-        for (id, _) in waiting_after.iter().filter(|(id, _)| !waiting_before.iter().any(|(other_id, _)| other_id == id))
-        {
-            let batch = self.cluster.nodes[id].pending_sync.as_ref().and_then(|unsynced| unsynced.batch());
-            let records: Vec<String> = batch.iter().flat_map(|batch| &batch.records).map(format_record).collect();
-            self.output.push(format!("{indent}{id} writes, and waits for its disk: {}", records.join(", ")));
         }
         Ok(())
     }
 
     /// Returns each node that has a pending sync, with the number of its queued inputs.
-    fn nodes_waiting_for_disk(&self) -> Vec<(NodeId, usize)> {
+    fn nodes_waiting_for_disk(&self) -> BTreeMap<NodeId, usize> {
         let nodes = self.cluster.nodes.iter().filter(|(_, node)| node.pending_sync.is_some());
         nodes.map(|(id, node)| (*id, node.inbox.len())).collect()
     }
 
+    fn show_log_lines_and_replies(&mut self, indent: &str) {
+        let mut lines = Vec::new();
+        for item in std::mem::take(&mut self.cluster.trace) {
+            match item {
+                TraceItem::Logged(event, line) => {
+                    self.record_event(&event);
+                    lines.push(format!("{indent}{}", strip_time_and_padding(&line)));
+                }
+                TraceItem::Client { request, answer: Some(answer), .. } => {
+                    lines.push(format!("{indent}{request}: {}", answer.words));
+                }
+                TraceItem::Client { .. } | TraceItem::Move => {}
+            }
+        }
+        self.output.extend(collapse_repeated_lines(&lines, indent));
+    }
+
+    fn show_pending_write(&mut self, id: NodeId, indent: &str) {
+        let batch = self.cluster.nodes[&id].pending_sync.as_ref().and_then(|unsynced| unsynced.batch());
+        let records: Vec<String> = batch.iter().flat_map(|batch| &batch.records).map(format_record).collect();
+        self.output.push(format!("{indent}{id} writes, and waits for its disk: {}", records.join(", ")));
+    }
+
     /// Records the event. Panics if it violates a safety property.
     fn record_event(&mut self, event: &Event) {
-        if let Some(violation) = self.checker.observe(&Arc::new(event.clone())).first() {
+        let violations = self.checker.observe(&Arc::new(event.clone()));
+        if let Some(violation) = violations.first() {
             panic!("{violation}\n  {event}");
         }
         self.logged_events.push(event.clone());
@@ -92,30 +101,35 @@ impl Interpreter {
     }
 
     pub fn show_status(&mut self, id: NodeId) {
-        let Some(raft) = self.cluster.raft(id) else { return self.output.push(format!("{id} is down")) };
-        let leader = match (raft.role(), raft.leader()) {
-            (Role::Follower, Some(leader)) => format!(" of {leader}"),
-            _ => String::new(),
+        let Some(raft) = self.cluster.raft(id) else {
+            self.output.push(format!("{id} is down"));
+            return;
         };
-        let (role, term, last, commit) = (raft.role(), raft.current_term(), raft.log().last(), raft.commit_index());
-        self.output.push(format!("{id} t{term} {role}{leader}, log through {last}, committed through {commit}"));
+
+        let role = match (raft.role(), raft.leader()) {
+            (Role::Follower, Some(leader)) => format!("{} of {leader}", Role::Follower),
+            (role, _) => role.to_string(),
+        };
+        let term = raft.current_term();
+        let last = raft.log().last();
+        let commit_index = raft.commit_index();
+        self.output.push(format!("{id} t{term} {role}, log through {last}, committed through {commit_index}"));
     }
 
+    /// Shows the log in the node's memory, or the log on its disk if the node is down.
     pub fn show_log(&mut self, id: NodeId) {
         let node = self.cluster.node(id);
-        let (base, entries, summary) = match &node.raft {
-            Some(raft) => {
-                let log = raft.log();
-                let durable = log.durable();
-                let summary = format!("committed through {}, on disk through {durable}", raft.commit_index());
-                (log.base(), log.range(log.base().index + 1, log.last().index).cloned().collect(), summary)
-            }
-            None => (node.synced.base, node.synced.entries.clone(), "down".to_string()),
+        let Some(raft) = &node.raft else {
+            let content = format_log(node.synced.base, &node.synced.entries);
+            self.output.push(format!("{id}: {content} (down)"));
+            return;
         };
-        let snapshot = (base != EntryId::ZERO).then(|| format!("snapshot through {base}"));
-        let parts: Vec<String> = snapshot.into_iter().chain(format_entries(&entries)).collect();
-        let parts = if parts.is_empty() { "empty".to_string() } else { parts.join(", ") };
-        self.output.push(format!("{id}: {parts} ({summary})"));
+
+        let log = raft.log();
+        let entries: Vec<Entry> = log.range(log.base().index + 1, log.last().index).cloned().collect();
+        let content = format_log(log.base(), &entries);
+        let summary = format!("committed through {}, on disk through {}", raft.commit_index(), log.durable());
+        self.output.push(format!("{id}: {content} ({summary})"));
     }
 
     /// Shows the term, the vote and the log range that are synced to disk.
@@ -126,7 +140,9 @@ impl Interpreter {
             EntryId::ZERO => String::new(),
             base => format!(", snapshot through {base}"),
         };
-        let (term, last) = (synced.current_term, synced.last());
+        let term = synced.current_term;
+        let last = synced.last();
+
         let line = format!("{id} has on disk: t{term}, vote for {voted_for}{snapshot}, log through {last}");
         self.output.push(line);
     }
@@ -164,16 +180,38 @@ impl Interpreter {
     }
 }
 
+/// Collapses each group of more than 20 consecutive similar lines to its first and last line.
+fn collapse_repeated_lines(lines: &[String], indent: &str) -> Vec<String> {
+    let mut collapsed = Vec::new();
+    for group in lines.chunk_by(|line, next| are_similar(line, next)) {
+        match group {
+            [first, omitted @ .., last] if group.len() > 20 => {
+                collapsed.push(first.clone());
+                collapsed.push(format!("{indent}({} more such lines)", omitted.len()));
+                collapsed.push(last.clone());
+            }
+            _ => collapsed.extend_from_slice(group),
+        }
+    }
+    collapsed
+}
+
+/// Compares the first four words. In a log line, they are the node, the term, the role and the topic.
+fn are_similar(line: &str, other: &str) -> bool {
+    line.split_whitespace().take(4).eq(other.split_whitespace().take(4))
+}
+
 /// Removes the time from a log line of the form `TIME NODE TERM ROLE TOPIC text`, and reduces the padding between the
 /// columns to single spaces.
 fn strip_time_and_padding(line: &str) -> String {
-    let (mut words, mut rest) = (Vec::new(), line);
+    let mut columns = Vec::new();
+    let mut rest = line.trim_start();
     for _ in 0..5 {
-        let (word, tail) = rest.trim_start().split_once(' ').unwrap_or((rest.trim_start(), ""));
-        words.push(word);
-        rest = tail;
+        let (column, tail) = rest.split_once(' ').unwrap_or((rest, ""));
+        columns.push(column);
+        rest = tail.trim_start();
     }
-    format!("{} {}", words[1..].join(" "), rest.trim_start())
+    format!("{} {rest}", columns[1..].join(" "))
 }
 
 fn format_record(record: &Record) -> String {
@@ -189,6 +227,17 @@ fn format_record(record: &Record) -> String {
         }
         Record::Base { id, .. } => format!("all through {id} is in the snapshot"),
     }
+}
+
+/// `base` is the last entry in the snapshot, and `entries` are the entries after it.
+fn format_log(base: EntryId, entries: &[Entry]) -> String {
+    let mut parts = Vec::new();
+    if base != EntryId::ZERO {
+        parts.push(format!("snapshot through {base}"));
+    }
+    parts.extend(format_entries(entries));
+
+    if parts.is_empty() { "empty".to_string() } else { parts.join(", ") }
 }
 
 /// Formats a short log entry by entry. For a long log, shows only the first and the last entry id of each term.

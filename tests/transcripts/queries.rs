@@ -1,5 +1,5 @@
 //! The transcript commands that ask a node about its own state. They call the functions that a real node calls.
-//! `tests/transcripts/mod.rs` describes each command.
+//! A transcript is a test script for a simulated cluster, and `tests/transcripts/mod.rs` describes each command.
 
 use super::commands::Interpreter;
 use crate::raft::Raft;
@@ -19,6 +19,7 @@ impl Interpreter {
             "hello" => hello,
             _ => return Ok(false),
         };
+
         for id in self.parse_nodes_or_all(words)? {
             let node = self.cluster.node(id);
             let raft = node.raft.as_ref().ok_or_else(|| format!("{id} is down"))?;
@@ -28,6 +29,7 @@ impl Interpreter {
     }
 }
 
+/// The reply to `client log --local`, which the node answers from its own state, without asking the leader.
 fn local_read(raft: &Raft, store: &Store) -> String {
     let answers = LocalReads::default().page(&Request::Log { from: 1, local: true }, raft, store, None);
     let items = answers.filter_map(|answer| match answer {
@@ -38,9 +40,11 @@ fn local_read(raft: &Raft, store: &Store) -> String {
     format!("answers local read: {}", join_or(items, "nothing"))
 }
 
+/// The nodes that the reply to `client status` lists as untrusted, for example because they have lost their data.
 fn untrusted(raft: &Raft, store: &Store) -> String {
     let nodes = questions::status(raft, store, &Metrics::default()).untrusted.unwrap_or_default();
-    format!("lists as untrusted: {}", join_or(nodes.iter().map(|(id, reason)| format!("{id} {reason}")), "nobody"))
+    let items = nodes.iter().map(|(id, reason)| format!("{id} {reason}"));
+    format!("lists as untrusted: {}", join_or(items, "nobody"))
 }
 
 fn saved_commit(raft: &Raft, _: &Store) -> String {
@@ -50,6 +54,7 @@ fn saved_commit(raft: &Raft, _: &Store) -> String {
     }
 }
 
+/// The handshake: the first line that the node sends on a connection to a peer.
 fn hello(raft: &Raft, _: &Store) -> String {
     let mut line = "sends: ".to_string();
     peer::encode_hello(&raft.hello(), &mut line);
@@ -58,5 +63,6 @@ fn hello(raft: &Raft, _: &Store) -> String {
 
 /// Joins the items with commas, or returns `if_empty` if there are none.
 fn join_or(items: impl Iterator<Item = String>, if_empty: &str) -> String {
-    items.reduce(|list, item| format!("{list}, {item}")).unwrap_or_else(|| if_empty.to_string())
+    let items: Vec<String> = items.collect();
+    if items.is_empty() { if_empty.to_string() } else { items.join(", ") }
 }

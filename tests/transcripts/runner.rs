@@ -13,50 +13,59 @@ enum Part {
     Command { line: String, line_number: usize, expected: Vec<String> },
 }
 
-fn parse(text: &str) -> Vec<Part> {
-    let mut parts = Vec::new();
-    for (index, line) in text.lines().enumerate() {
-        match (line, parts.last_mut()) {
-            (line, _) if line.is_empty() || line.starts_with('#') => parts.push(Part::CommentOrBlank(line.to_string())),
-            (line, _) if line.starts_with("> ") => {
-                parts.push(Part::Command { line: line[2..].to_string(), line_number: index + 1, expected: Vec::new() });
-            }
-            (line, Some(Part::Command { expected, .. })) => expected.push(line.to_string()),
-            (line, _) => panic!("line {}: expected a comment, a command or a command's output: {line}", index + 1),
-        }
-    }
-    parts
-}
-
 /// Runs the transcript. Returns a diff of the expected and the actual output, or an empty string if they match. With
 /// `UPDATE_TRANSCRIPTS=1`, writes the actual output to the file instead.
 pub fn run_and_diff(path: &Path) -> String {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+
+    // Build two versions of the whole file: one with the expected output, and one with the actual output.
     let mut interpreter = Interpreter::default();
-    let (mut actual_lines, mut expected_lines) = (Vec::new(), Vec::new());
+    let mut expected_lines = Vec::new();
+    let mut actual_lines = Vec::new();
     for part in parse(&text) {
         match part {
             Part::CommentOrBlank(line) => {
-                actual_lines.push(line.clone());
-                expected_lines.push(line);
+                expected_lines.push(line.clone());
+                actual_lines.push(line);
             }
             Part::Command { line, line_number, expected } => {
-                actual_lines.push(format!("> {line}"));
                 expected_lines.push(format!("> {line}"));
-                let output = interpreter.run(&line);
-                actual_lines
-                    .extend(output.unwrap_or_else(|error| panic!("{}:{line_number}: {line}: {error}", path.display())));
                 expected_lines.extend(expected);
+
+                actual_lines.push(format!("> {line}"));
+                match interpreter.run(&line) {
+                    Ok(output) => actual_lines.extend(output),
+                    Err(error) => panic!("{}:{line_number}: {line}: {error}", path.display()),
+                }
             }
         }
     }
-    if std::env::var_os("UPDATE_TRANSCRIPTS").is_some_and(|value| value == "1") {
+
+    let should_update = std::env::var_os("UPDATE_TRANSCRIPTS").is_some_and(|value| value == "1");
+    if should_update {
         fs::write(path, actual_lines.join("\n") + "\n").unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     } else if actual_lines != expected_lines {
         let difference = format_diff(&expected_lines, &actual_lines);
         return format!("\n{} has different output (- expected, + actual):\n\n{difference}", path.display());
     }
     String::new()
+}
+
+fn parse(text: &str) -> Vec<Part> {
+    let mut parts = Vec::new();
+    for (index, line) in text.lines().enumerate() {
+        let line_number = index + 1;
+        if line.is_empty() || line.starts_with('#') {
+            parts.push(Part::CommentOrBlank(line.to_string()));
+        } else if let Some(command) = line.strip_prefix("> ") {
+            parts.push(Part::Command { line: command.to_string(), line_number, expected: Vec::new() });
+        } else if let Some(Part::Command { expected, .. }) = parts.last_mut() {
+            expected.push(line.to_string());
+        } else {
+            panic!("line {line_number}: expected a comment, a command or a command's output: {line}");
+        }
+    }
+    parts
 }
 
 /// Runs the commands, one per line, and returns the events that the nodes logged.
@@ -70,14 +79,20 @@ pub fn run_script(commands: &str) -> Vec<Event> {
 
 /// Formats the changed lines. The context starts at the preceding command, and ends three lines after the change.
 fn format_diff(expected: &[String], actual: &[String]) -> String {
-    let common_prefix = expected.iter().zip(actual).take_while(|(a, b)| a == b).count();
-    let after_prefix = (&expected[common_prefix..], &actual[common_prefix..]);
-    let common_suffix =
-        after_prefix.0.iter().rev().zip(after_prefix.1.iter().rev()).take_while(|(a, b)| a == b).count();
-    let command_start = actual[..common_prefix].iter().rposition(|line| line.starts_with("> ")).unwrap_or(0);
-    let mut lines: Vec<String> = actual[command_start..common_prefix].iter().map(|line| format!("  {line}")).collect();
-    lines.extend(expected[common_prefix..expected.len() - common_suffix].iter().map(|line| format!("- {line}")));
-    lines.extend(actual[common_prefix..actual.len() - common_suffix].iter().map(|line| format!("+ {line}")));
-    lines.extend(actual[actual.len() - common_suffix..].iter().take(3).map(|line| format!("  {line}")));
+    // The change is what remains after removing the equal lines at the start and at the end.
+    let prefix_len = expected.iter().zip(actual).take_while(|(a, b)| a == b).count();
+    let (prefix, actual_rest) = actual.split_at(prefix_len);
+    let expected_rest = &expected[prefix_len..];
+
+    let suffix_len = expected_rest.iter().rev().zip(actual_rest.iter().rev()).take_while(|(a, b)| a == b).count();
+    let (added, suffix) = actual_rest.split_at(actual_rest.len() - suffix_len);
+    let removed = &expected_rest[..expected_rest.len() - suffix_len];
+
+    let command_start = prefix.iter().rposition(|line| line.starts_with("> ")).unwrap_or(0);
+    let mut lines = Vec::new();
+    lines.extend(prefix[command_start..].iter().map(|line| format!("  {line}")));
+    lines.extend(removed.iter().map(|line| format!("- {line}")));
+    lines.extend(added.iter().map(|line| format!("+ {line}")));
+    lines.extend(suffix.iter().take(3).map(|line| format!("  {line}")));
     lines.join("\n") + "\n"
 }
