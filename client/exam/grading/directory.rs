@@ -1,5 +1,10 @@
-//! Reads the directories that students have handed in, and classifies their files.
+//! Reads the directories that students have handed in, and classifies their files:
+//!
+//! - A *node file* is a Python file that contains the text `request_vote`, and so probably implements a Raft node.
+//! - Other Python files may be helpers, such as a client.
+//! - An *obstacle* is an archive or an unreadable entry. It may contain a node file, but the exam cannot look inside.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,13 +24,11 @@ const ARCHIVE_EXTENSIONS: [&str; 8] = ["zip", "rar", "7z", "tar", "tgz", "gz", "
 /// The contents of a student's directory, at any depth.
 #[derive(Default)]
 pub struct StudentDir {
-    pub nodes: Vec<PathBuf>,
-    /// The Python files that do not implement a node.
-    pub other_files: Vec<PathBuf>,
+    pub node_files: Vec<PathBuf>,
+    pub other_python_files: Vec<PathBuf>,
     pub obstacles: Vec<Obstacle>,
 }
 
-/// An archive or an unreadable entry. It may contain a node, but the exam cannot look inside.
 pub struct Obstacle {
     pub path: PathBuf,
     pub reason: String,
@@ -33,24 +36,27 @@ pub struct Obstacle {
 
 impl StudentDir {
     pub fn read(dir: &Path) -> StudentDir {
-        let (mut contents, mut files) = (StudentDir::default(), Vec::new());
+        let mut contents = StudentDir::default();
+        let mut files = Vec::new();
         contents.find_python_files(dir, &mut files);
+
         // Ignore Python files in the `venv` directory, unless the student has none elsewhere.
         let is_in_venv = |file: &PathBuf| file.parent().is_some_and(|dir| dir.ends_with("venv"));
         if !files.iter().all(is_in_venv) {
             files.retain(|file| !is_in_venv(file));
         }
-        let is_node = |text: &[u8]| text.windows(REQUIRED_METHOD_NAME.len()).any(|part| part == REQUIRED_METHOD_NAME);
+
         for file in files {
             match fs::read(&file) {
-                Ok(text) if is_node(&text) => contents.nodes.push(file),
-                Ok(_) => contents.other_files.push(file),
+                Ok(text) if contains_required_method(&text) => contents.node_files.push(file),
+                Ok(_) => contents.other_python_files.push(file),
                 Err(error) => contents.obstacles.push(Obstacle { reason: read_error(&file, &error), path: file }),
             }
         }
         contents
     }
 
+    /// Adds the Python files at any depth below `dir` to `python_files`, and records the obstacles on the way.
     fn find_python_files(&mut self, dir: &Path, python_files: &mut Vec<PathBuf>) {
         let listing = match DirListing::read(dir) {
             Ok(listing) => listing,
@@ -73,8 +79,12 @@ impl StudentDir {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.nodes.is_empty() && self.other_files.is_empty() && self.obstacles.is_empty()
+        self.node_files.is_empty() && self.other_python_files.is_empty() && self.obstacles.is_empty()
     }
+}
+
+fn contains_required_method(text: &[u8]) -> bool {
+    text.windows(REQUIRED_METHOD_NAME.len()).any(|part| part == REQUIRED_METHOD_NAME)
 }
 
 /// The entries of a directory, sorted by name. Hidden files and system files are omitted.
@@ -87,22 +97,27 @@ pub struct DirListing {
 impl DirListing {
     pub fn read(path: &Path) -> Result<DirListing, String> {
         let describe = |error| read_error(path, &error);
-        let (mut files, mut dirs) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut dirs = Vec::new();
         for entry in fs::read_dir(path).map_err(describe)? {
             let entry = entry.map_err(describe)?;
-            let (name, kind) = (entry.file_name(), entry.file_type().map_err(describe)?);
-            let text = name.to_string_lossy().to_lowercase();
-            // Windows adds a file `NAME:Zone.Identifier` when it copies a download to WSL.
-            let is_system = text.ends_with(":zone.identifier") || SYSTEM_NAMES.contains(&&*text);
-            let entry_path = if path == Path::new(".") { name.into() } else { entry.path() };
-            match kind.is_dir() {
-                _ if is_system || text.starts_with('.') => {}
-                true => dirs.push(entry_path),
-                false => files.push(entry_path),
+            let file_type = entry.file_type().map_err(describe)?;
+            let name = entry.file_name();
+            if is_hidden_or_system_name(&name) {
+                continue;
+            }
+
+            // In the current directory, write `node.py` and not `./node.py`.
+            let entry_path = if path == Path::new(".") { PathBuf::from(name) } else { entry.path() };
+            if file_type.is_dir() {
+                dirs.push(entry_path);
+            } else {
+                files.push(entry_path);
             }
         }
         files.sort();
         dirs.sort();
+
         // Skip the subdirectories of a Python virtual environment, which hold only installed packages. Keep its
         // top-level files, because a student may have put the solution there.
         if path.ends_with("venv") || files.iter().any(|file| file.ends_with("pyvenv.cfg")) {
@@ -112,20 +127,37 @@ impl DirListing {
     }
 }
 
-/// Returns the reason why a submission cannot be tested, if it is packed or unreadable.
+fn is_hidden_or_system_name(name: &OsStr) -> bool {
+    let name = name.to_string_lossy().to_lowercase();
+    // Windows adds a file `NAME:Zone.Identifier` when it copies a download to WSL.
+    name.starts_with('.') || name.ends_with(":zone.identifier") || SYSTEM_NAMES.contains(&name.as_str())
+}
+
+/// Returns the reason why a submission cannot be tested, if it is or contains an obstacle.
 pub fn obstacle(path: &Path) -> Option<String> {
-    match path.is_dir() {
-        true => StudentDir::read(path).obstacles.first().map(|obstacle| obstacle.reason.clone()),
-        false => archive_notice(path).or_else(|| File::open(path).err().map(|error| read_error(path, &error))),
+    if path.is_dir() {
+        return StudentDir::read(path).obstacles.first().map(|obstacle| obstacle.reason.clone());
+    }
+    if let Some(notice) = archive_notice(path) {
+        return Some(notice);
+    }
+
+    match File::open(path) {
+        Ok(_) => None,
+        Err(error) => Some(read_error(path, &error)),
     }
 }
 
+/// Returns the request to unpack the file, if its extension is that of an archive.
 pub fn archive_notice(file: &Path) -> Option<String> {
-    let extension = extension(file);
-    ARCHIVE_EXTENSIONS.contains(&&*extension).then(|| format!("handed in as .{extension}: unpack it"))
+    let extension = lowercase_extension(file);
+    if !ARCHIVE_EXTENSIONS.contains(&extension.as_str()) {
+        return None;
+    }
+    Some(format!("handed in as .{extension}: unpack it"))
 }
 
-pub fn extension(file: &Path) -> String {
+pub fn lowercase_extension(file: &Path) -> String {
     file.extension().unwrap_or_default().to_string_lossy().to_lowercase()
 }
 

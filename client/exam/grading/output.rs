@@ -1,5 +1,9 @@
 //! Checks that a student's nodes print a line for each kind of event. The wording does not matter. Times are in virtual
 //! seconds.
+//!
+//! The check has two *trials*, which are separate runs of the nodes. The first tests the output for vote requests and
+//! elections, and the second for heartbeats and log entries. A failure comes with a *story*, a script that reproduces
+//! it in `client play`.
 
 use std::ops::Range;
 
@@ -16,6 +20,8 @@ use crate::exam::student::world::World;
 
 /// The time after a call within which a line counts as a report of that call.
 const PRINT_DELAY: f64 = 1.5;
+/// A candidate may print its line up to this long before it sends its vote request.
+const MAX_EARLY_PRINT: f64 = 0.5;
 
 // The rule has two lines: a requirement of the assignment, and a hint.
 const RULE_OUTPUT: &str =
@@ -23,66 +29,118 @@ const RULE_OUTPUT: &str =
   Print a line for each, also in request_vote() and heartbeat(). logging.info() needs basicConfig(level='INFO').";
 const BUFFERED_OUTPUT_HINT: &str = " (tip: in Docker, print() needs flush=True to show them at once)";
 
-pub fn check_event_output(world: &mut World) -> CheckResult {
-    // First, test the output for votes and elections. Both peers are stubs that deny their votes, so node_1 only
-    // receives a vote request and loses an election. Any line that it prints must be about one of these two events.
-    let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
-    let vote_call = trial.request_vote(STUDENT_NODE, 5, 2)?;
-    trial.sleep(PRINT_DELAY)?;
-    trial.wait_during_election(|trial| !trial.calls_since(0.0, RecordedCall::is_vote_request).is_empty())?;
-    trial.sleep(PRINT_DELAY)?;
-    let mut unlogged_events: Vec<(&str, EvidenceLine)> = Vec::new();
-    if !callee_has_printed(&trial, &vote_call) {
-        inconclusive_if_exception(&trial)?;
-        unlogged_events.push(("no line shows a vote request", vote_call.evidence_line("node_1 prints nothing")));
-    }
-    // A candidate may print its line shortly before it sends the request.
-    if let Some(request) = trial.calls_since(0.0, RecordedCall::is_vote_request).first()
-        && !has_printed(&trial, STUDENT_NODE, request.at - 0.5..request.at + PRINT_DELAY)
-    {
-        unlogged_events.push(("no line shows an election", request.evidence_line("node_1 prints nothing")));
-    }
-    let single_node_story = (!unlogged_events.is_empty()).then(|| trial.story());
+/// An event for which the nodes have printed no line.
+struct MissingLine {
+    message: &'static str,
+    /// The call that shows that the event has happened.
+    evidence: EvidenceLine,
+}
 
-    // Second, test the output for heartbeats and entries, with all three nodes running.
+pub fn check_event_output(world: &mut World) -> CheckResult {
+    // In the first trial, only node_1 runs the student's file. Its peers are stubs, which send fixed replies.
+    let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
+    let mut missing_lines = test_election_output(&mut trial)?;
+    let first_failing_story = if missing_lines.is_empty() { None } else { Some(trial.story()) };
+
+    // In the second trial, all three nodes run the student's file.
     let (mut trial, leader) = start_with_leader(world, &[])?;
     let has_held_election = !trial.calls_since(0.0, |call| call.is_vote_request() || call.is_custom()).is_empty();
-    // Other checks test replication. This one passes as soon as one follower prints the string.
     trial.wait_between_heartbeats()?;
     let leader = trial.wait_for_leader()?.unwrap_or(leader);
     let client_call = trial.append_with_retries(leader, TEST_ENTRY)?;
+    let is_entry_printed = wait_until_follower_prints_entry(&mut trial, leader)?;
+
+    missing_lines.extend(missing_heartbeat_line(&trial)?);
+    // A follower may wait with printing until the entry is committed, so expect a line only if the append succeeded.
+    if client_call.returned_truthy() && !is_entry_printed {
+        missing_lines.extend(missing_entry_line(&trial));
+    }
+    if !missing_lines.is_empty() {
+        return fail_with_missing_lines(&mut trial, missing_lines, first_failing_story);
+    }
+
+    if !is_entry_printed {
+        trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
+        return trial.inconclusive_with_problem("the check needs a leader that replicates strings");
+    }
+    let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
+    if !has_held_election {
+        return trial.inconclusive(format!("{leader} leads without an election"));
+    }
+    Ok(format!("elections, votes, heartbeats and entries are printed{hint}"))
+}
+
+/// Sends node_1 a vote request, and then waits for it to start an election. The stubs deny their votes, so it loses.
+/// Nothing else happens, so any line that it prints must be about one of these two events.
+fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckError> {
+    let term = 5;
+    let candidate = 2;
+    let incoming_request = trial.request_vote(STUDENT_NODE, term, candidate)?;
+    trial.sleep(PRINT_DELAY)?;
+    trial.wait_during_election(|trial| !trial.calls_since(0.0, RecordedCall::is_vote_request).is_empty())?;
+    trial.sleep(PRINT_DELAY)?;
+
+    let mut missing_lines = Vec::new();
+    if !callee_has_printed(trial, &incoming_request) {
+        inconclusive_if_exception(trial)?;
+        let evidence = incoming_request.evidence_line("node_1 prints nothing");
+        missing_lines.push(MissingLine { message: "no line shows a vote request", evidence });
+    }
+
+    if let Some(outgoing_request) = trial.calls_since(0.0, RecordedCall::is_vote_request).first() {
+        let times = outgoing_request.at - MAX_EARLY_PRINT..outgoing_request.at + PRINT_DELAY;
+        if !has_printed(trial, STUDENT_NODE, times) {
+            let evidence = outgoing_request.evidence_line("node_1 prints nothing");
+            missing_lines.push(MissingLine { message: "no line shows an election", evidence });
+        }
+    }
+    Ok(missing_lines)
+}
+
+/// Returns false if the wait times out. One follower is enough, because other checks test replication.
+fn wait_until_follower_prints_entry(trial: &mut Trial, leader: NodeId) -> Result<bool, CheckError> {
+    let timeout = trial.replication_secs() + trial.max_heartbeat_interval();
     let follower_has_printed_entry =
         |trial: &Trial| trial.has_printed(|node, _, text| node != leader && text.contains(TEST_ENTRY));
-    let is_entry_printed =
-        trial.wait_until(trial.replication_secs() + trial.max_heartbeat_interval(), follower_has_printed_entry)?;
+    trial.wait_until(timeout, follower_has_printed_entry)
+}
+
+/// Detects that there were heartbeats, but that none of them made its receiver print a line.
+fn missing_heartbeat_line(trial: &Trial) -> Result<Option<MissingLine>, CheckError> {
     let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
-    if !heartbeats.is_empty() && !heartbeats.iter().any(|call| callee_has_printed(&trial, call)) {
-        inconclusive_if_exception(&trial)?;
-        unlogged_events.push(("no line shows a heartbeat", heartbeats[0].evidence_line("no follower prints anything")));
+    if heartbeats.is_empty() || heartbeats.iter().any(|call| callee_has_printed(trial, call)) {
+        return Ok(None);
     }
-    // A follower may print a string only once it is committed.
-    let delivery = heartbeats.iter().find(|call| call.contains_text(TEST_ENTRY) && call.is_accepted());
-    if let Some(delivery) = delivery.filter(|_| client_call.returned_truthy() && !is_entry_printed) {
-        unlogged_events.push(("no follower prints the string", delivery.evidence_line("it must print the string")));
-    }
-    if unlogged_events.is_empty() {
-        if !is_entry_printed {
-            trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
-            return trial.inconclusive_with_problem("the check needs a leader that replicates strings");
-        }
-        let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
-        return match has_held_election {
-            true => Ok(format!("elections, votes, heartbeats and entries are printed{hint}")),
-            false => trial.inconclusive(format!("{leader} leads without an election")),
-        };
-    }
-    let (events, evidence): (Vec<&str>, Vec<EvidenceLine>) = unlogged_events.into_iter().unzip();
-    let message = events.join(", and ");
-    let comment = format!("# {message}");
-    let mut result = trial.fail(RULE_OUTPUT, message, evidence, &comment);
-    // If the first trial found missing output, attach its story instead of the second trial's.
-    if let (Err(CheckError::Fail(failure)), Some(single_node_story)) = (&mut result, single_node_story) {
-        failure.story = [single_node_story, vec![comment]].concat();
+
+    inconclusive_if_exception(trial)?;
+    let evidence = heartbeats[0].evidence_line("no follower prints anything");
+    Ok(Some(MissingLine { message: "no line shows a heartbeat", evidence }))
+}
+
+/// Call this if no follower has printed the entry. The line counts as missing only if a follower accepted the entry.
+fn missing_entry_line(trial: &Trial) -> Option<MissingLine> {
+    let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
+    let delivery = heartbeats.iter().find(|call| call.contains_text(TEST_ENTRY) && call.is_accepted())?;
+    let evidence = delivery.evidence_line("it must print the string");
+    Some(MissingLine { message: "no follower prints the string", evidence })
+}
+
+/// If the first trial found a missing line, its story is `first_failing_story`, and replaces the story of `trial`.
+fn fail_with_missing_lines(
+    trial: &mut Trial,
+    missing_lines: Vec<MissingLine>,
+    first_failing_story: Option<Vec<String>>,
+) -> CheckResult {
+    let message = missing_lines.iter().map(|line| line.message).collect::<Vec<_>>().join(", and ");
+    let evidence = missing_lines.into_iter().map(|line| line.evidence).collect();
+    let story_comment = format!("# {message}");
+    let mut result = trial.fail(RULE_OUTPUT, message, evidence, &story_comment);
+
+    if let Err(CheckError::Fail(failure)) = &mut result
+        && let Some(story) = first_failing_story
+    {
+        failure.story = story;
+        failure.story.push(story_comment);
     }
     result
 }
@@ -90,7 +148,10 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
 /// An exception in a method may skip the line that prints. Other checks report the exception.
 fn inconclusive_if_exception(trial: &Trial) -> Result<(), CheckError> {
     let call = trial.world.history.calls.iter().find(|call| call.exception_location.is_some());
-    call.and_then(RecordedCall::exception_message).map_or(Ok(()), |message| trial.inconclusive(message))
+    match call.and_then(RecordedCall::exception_message) {
+        Some(message) => trial.inconclusive(message),
+        None => Ok(()),
+    }
 }
 
 fn callee_has_printed(trial: &Trial, call: &RecordedCall) -> bool {
@@ -98,5 +159,5 @@ fn callee_has_printed(trial: &Trial, call: &RecordedCall) -> bool {
 }
 
 fn has_printed(trial: &Trial, node: NodeId, times: Range<f64>) -> bool {
-    trial.has_printed(|source, at, _| source == node && times.contains(&at))
+    trial.has_printed(|printing_node, at, _| printing_node == node && times.contains(&at))
 }

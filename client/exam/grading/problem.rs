@@ -7,18 +7,22 @@
 //! 4. The leader takes a string from the client and sends it, and a follower accepts it.
 //!
 //! Each text states only what was recorded. Guesses about the student's code belong in the hints, as questions.
+//!
+//! In the assignment, a log entry is a string, which the client passes to the leader's `leader_receive_log()`. A *poll*
+//! is a call of a node's `is_leader()`. A *peer call* goes from one node to another. A *stub* stands in for a node, and
+//! sends fixed replies. Times are in seconds since the start of the run.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use crate::exam::student::history::{Caller, History, NodeState, RecordedCall};
 use crate::exam::student::rules::{EvidenceLine, RULE_REPLICATE, RULE_RETURN_VALUE};
-use crate::exam::student::traceback::is_network_error;
+use crate::exam::student::traceback::{PrintedException, is_network_error};
 use crate::exam::student::world::World;
 
-/// The shortest and the longest election timeout of the assignment, in seconds. The first allows for a call's duration.
-const MIN_TIMEOUT: f64 = 5.5;
-const MAX_TIMEOUT: f64 = 10.0;
+/// The assignment's election timeout is 6 to 10 s. The lower bound here is smaller, to allow for a call's duration.
+const MIN_ELECTION_TIMEOUT: f64 = 5.5;
+const MAX_ELECTION_TIMEOUT: f64 = 10.0;
 /// Each node's `is_leader()` is polled at least once in this many seconds.
 const POLL_INTERVAL: f64 = 1.1;
 /// The time that a node gets to answer a vote request, or to send its first heartbeat, in seconds.
@@ -69,10 +73,12 @@ const RULE_ACCEPT_STRING: &str = "A follower accepts the leader's string, and re
 /// A step of the protocol that is missing or broken.
 #[derive(Clone, Debug)]
 pub struct Problem {
+    /// One of the `RULE_…` texts.
     pub rule: &'static str,
+    /// What was recorded, such as `node_2 gets a vote, but does not lead`.
     pub text: String,
     /// Distinguishes problems with the same rule: the exception with its line, or the method that failed. Often empty.
-    source: String,
+    detail: String,
     pub evidence: Vec<EvidenceLine>,
     /// The node whose step is missing, if only one node could have taken it.
     pub node: Option<NodeId>,
@@ -80,156 +86,359 @@ pub struct Problem {
 
 impl Problem {
     fn new(rule: &'static str, text: impl Into<String>, evidence: impl IntoIterator<Item = EvidenceLine>) -> Problem {
-        Problem { rule, text: text.into(), source: String::new(), evidence: Vec::from_iter(evidence), node: None }
+        Problem { rule, text: text.into(), detail: String::new(), evidence: Vec::from_iter(evidence), node: None }
     }
 
     /// Returns the first problem of the run so far, if there is one.
     pub fn find(world: &World) -> Option<Problem> {
         let run = Run { history: &world.history, since: world.history.last_disruption_at, now: world.now() };
-        let has_leader = run.has_had_leader();
-        run.exit()
-            .or_else(|| run.string_from_is_leader())
-            .or_else(|| run.failed_call(has_leader))
-            .or_else(|| run.unanswered_call())
-            .or_else(|| if has_leader { run.heartbeats().or_else(|| run.replication()) } else { run.election() })
+        if let Some(problem) = run.node_problem() {
+            return Some(problem);
+        }
+        if !run.has_had_leader() {
+            return run.election_problem();
+        }
+        if let Some(problem) = run.heartbeat_problem() {
+            return Some(problem);
+        }
+        run.replication_problem()
     }
 
     /// Returns the problem of a call that raised an exception, or returned None to a server that cannot send it.
     pub fn of_call(call: &RecordedCall) -> Option<Problem> {
-        let (rule, source) = match call.exception_summary() {
-            Some(source) => (rule_for_exception(&source), source),
+        let text = call.exception_message()?;
+        let (rule, detail) = match call.exception_summary() {
+            Some(summary) => (rule_for_exception(&summary), summary),
             None => (RULE_RETURN_VALUE, call.request.method.clone()),
         };
-        let problem = Problem::new(rule, call.exception_message()?, [call.evidence_line("")]);
-        Some(Problem { source, node: Some(call.to), ..problem })
+        Some(Problem { rule, text, detail, evidence: vec![call.evidence_line("")], node: Some(call.to) })
     }
 
-    /// Identifies the problem across checks, in which it may affect different nodes at different times.
+    /// Returns the rule and the detail. They identify the problem across checks, in which it may affect different nodes
+    /// at different times.
     pub fn cause(&self) -> (&'static str, &str) {
-        (self.rule, &self.source)
+        (self.rule, &self.detail)
     }
 }
 
 /// Formats what a check has observed, and the problem behind it, as one line.
 pub fn explain((observation, problem): (&str, Option<&Problem>)) -> String {
-    problem.map_or(observation.to_string(), |problem| format!("{observation}; first problem: {}", problem.text))
+    match problem {
+        Some(problem) => format!("{observation}; first problem: {}", problem.text),
+        None => observation.to_string(),
+    }
 }
 
 fn rule_for_exception(summary: &str) -> &'static str {
     if is_network_error(summary) { RULE_TOLERATE_CRASHES } else { RULE_NO_EXCEPTION }
 }
 
+/// The recorded run in which a problem is sought.
 struct Run<'a> {
     history: &'a History,
-    /// The time at which a node last started or stopped. A step that worked before then may be broken now.
+    /// The time of the last node start, node stop or injected fault. A step that worked before then may be broken now.
     since: f64,
     now: f64,
 }
 
+// Step 1: the nodes keep running, and their methods return an answer in time.
 impl Run<'_> {
-    fn exit(&self) -> Option<Problem> {
-        let node = self.history.exited_node()?;
-        Some(self.with_exception(Some(node), Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), None)))
+    fn node_problem(&self) -> Option<Problem> {
+        if let Some(node) = self.history.exited_node() {
+            let problem = Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), []);
+            return Some(self.with_exception(Some(node), problem));
+        }
+        if let Some(problem) = self.string_from_is_leader() {
+            return Some(problem);
+        }
+        if let Some(problem) = self.failed_call() {
+            return Some(problem);
+        }
+        self.unanswered_call()
     }
 
-    /// Ignores the client's calls, which belong to a later step, and the exam's own vote requests.
-    fn failed_call(&self, has_leader: bool) -> Option<Problem> {
-        let is_relevant = |call: &&RecordedCall| matches!(call.from, Caller::Node(_)) || call.is_leader_poll();
+    fn string_from_is_leader(&self) -> Option<Problem> {
+        let returned_string =
+            |call: &RecordedCall| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
+        let poll = self.history.calls.iter().find(|call| call.is_leader_poll() && returned_string(call))?;
+
+        let text = format!("is_leader() of {} returns a string", poll.to);
+        Some(Problem::new(RULE_RETURN_BOOL, text, [poll.evidence_line("this must be True or False")]))
+    }
+
+    /// Ignores the client's appends, which belong to a later step, and the exam's own vote requests.
+    fn failed_call(&self) -> Option<Problem> {
+        let has_had_leader = self.has_had_leader();
+        let is_relevant = |call: &RecordedCall| matches!(call.from, Caller::Node(_)) || call.is_leader_poll();
         // A failed vote request only denies a vote, so it does no harm once there is a leader.
-        let is_harmful = |call: &&RecordedCall| !(has_leader && call.is_vote_request());
-        self.history.calls.iter().filter(is_relevant).filter(is_harmful).find_map(Problem::of_call)
+        let is_harmless = |call: &RecordedCall| has_had_leader && call.is_vote_request();
+
+        self.history.calls.iter().filter(|call| is_relevant(call) && !is_harmless(call)).find_map(Problem::of_call)
     }
 
     /// Finds a call between running nodes that has waited for an election timeout. A blocked thread also looks like a
     /// timer that does not fire, so this must come before the steps that depend on timers.
     fn unanswered_call(&self) -> Option<Problem> {
-        let wait = |call: &RecordedCall| call.ended_at.unwrap_or(self.now) - call.at;
-        let calls = self.history.calls.iter().filter(|call| {
-            let is_between_running_nodes = matches!(call.from, Caller::Node(from)
-                if self.has_run_since(from, call.at) && self.has_run_since(call.to, call.at));
-            // A message of the nodes' own protocol may not need an answer.
-            wait(call) >= MIN_TIMEOUT && is_between_running_nodes && call.is_assignment_method()
+        let waiting_time = |call: &RecordedCall| call.ended_at.unwrap_or(self.now) - call.at;
+        let slow_calls = self.history.calls.iter().filter(|call| {
+            let Caller::Node(from) = call.from else { return false };
+            let is_between_running_nodes = self.has_run_since(from, call.at) && self.has_run_since(call.to, call.at);
+            // A call of a method that the student has added may not need an answer.
+            waiting_time(call) >= MIN_ELECTION_TIMEOUT && is_between_running_nodes && call.is_assignment_method()
         });
-        let call = calls.clone().find(|call| call.at + wait(call) >= self.since)?;
-        let (from, to, method) = (call.calling_node()?, call.to, &call.request.method);
-        let text = format!("{from} calls {method}(), and {to} does not answer for {:.0} s", wait(call));
-        let evidence = calls.take(2).map(|call| call.evidence_line(""));
-        Some(self.with_exception(Some(to), Problem::new(RULE_ANSWER_CALLS, text, evidence)))
-    }
+        let call = slow_calls.clone().find(|call| call.at + waiting_time(call) >= self.since)?;
 
-    /// Returns true if the node has been running the student's file from the time `at` until now.
-    fn has_run_since(&self, node: NodeId, at: f64) -> bool {
-        self.history.started_at.get(&node).is_some_and(|started_at| *started_at <= at)
-            && !matches!(self.history.nodes.get(&node), Some(NodeState::Stopped))
+        let caller = call.calling_node()?;
+        let callee = call.to;
+        let method = &call.request.method;
+        let text = format!("{caller} calls {method}(), and {callee} does not answer for {:.0} s", waiting_time(call));
+        let evidence = slow_calls.take(2).map(|call| call.evidence_line(""));
+        Some(self.with_exception(Some(callee), Problem::new(RULE_ANSWER_CALLS, text, evidence)))
     }
+}
 
-    fn string_from_is_leader(&self) -> Option<Problem> {
-        let is_string = |call: &&RecordedCall| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
-        let poll = self.history.calls.iter().filter(|call| call.is_leader_poll()).find(is_string)?;
-        let text = format!("is_leader() of {} returns a string", poll.to);
-        Some(Problem::new(RULE_RETURN_BOOL, text, [poll.evidence_line("this must be True or False")]))
-    }
-
-    /// A node that has never reached another one does not count, whatever its `is_leader()` returns.
-    fn has_had_leader(&self) -> bool {
-        let mut calls = self.history.calls.iter().filter(|call| call.at >= self.since);
-        calls.any(RecordedCall::confirms_leadership) && self.history.peer_calls(0.0..).next().is_some()
-    }
-
-    fn election(&self) -> Option<Problem> {
-        let calls = self.history.peer_calls(self.since..);
-        if calls.clone().any(RecordedCall::is_custom) {
+// Step 2: a candidate requests votes, gets one, and leads.
+impl Run<'_> {
+    /// Explains why there is no leader. Starts with the furthest stage that an election can reach, and works backwards.
+    fn election_problem(&self) -> Option<Problem> {
+        // The exam cannot interpret calls that differ from those of the assignment.
+        if self.history.peer_calls(self.since..).any(RecordedCall::is_custom) {
             return None;
         }
-        if let Some(heartbeat) = calls.clone().find(|call| call.implies_leadership()) {
-            let text = format!("{} sends a heartbeat, but is_leader() does not return True", heartbeat.calling_node()?);
-            // If `is_leader()` has worked before, the node has probably led too briefly for a poll to see it.
-            let has_led = self.history.calls.iter().any(RecordedCall::confirms_leadership);
-            let own_heartbeat = self.own_call(RecordedCall::is_heartbeat);
-            let rule = if has_led || own_heartbeat.is_some() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
-            let evidence = own_heartbeat.into_iter().chain([heartbeat.evidence_line("")]);
-            return Some(Problem::new(rule, text, evidence));
+
+        if let Some(heartbeat) = self.history.peer_calls(self.since..).find(|call| call.implies_leadership()) {
+            return self.heartbeat_without_leadership(heartbeat);
         }
-        let requests = calls.filter(|call| call.is_vote_request());
-        if let Some(vote) = requests.clone().find(|call| call.returned_truthy()) {
-            let (candidate, is_refused) = (vote.calling_node()?, |call: &RecordedCall| !call.returned_truthy());
-            let own_request = self.own_call(|call| call.to == candidate && call.is_vote_request() && is_refused(call));
-            let rule = if own_request.is_some() {
-                RULE_ASK_OTHERS
-            } else if self.has_called_stopped_node(self.since) {
-                RULE_ONE_VOTER_SUFFICES
-            } else {
-                RULE_BECOME_LEADER
-            };
-            let detail = if own_request.is_some() { "; it also asks itself, and refuses" } else { "" };
-            let text = format!("{candidate} gets a vote, but does not lead{detail}");
-            let evidence = own_request.into_iter().chain([vote.evidence_line("two votes including its own")]);
-            return Some(self.with_exception(Some(candidate), Problem::new(rule, text, evidence)));
+        if let Some(vote) = self.recent_vote_requests().find(|call| call.returned_truthy()) {
+            return self.vote_without_leadership(vote);
         }
-        // A stub may refuse its vote, and so may a node that became a candidate at the same time.
-        let may_refuse = |call: &RecordedCall| {
-            let is_rival = |own: &RecordedCall| own.from == Caller::Node(call.to) && (own.at - call.at).abs() < 1.0;
-            matches!(self.history.nodes.get(&call.to), Some(NodeState::Stub(_))) || requests.clone().any(is_rival)
-        };
-        if let Some(request) = requests.clone().find(|call| call.at < self.now - GRACE_PERIOD && !may_refuse(call)) {
+
+        let deserves_vote = |request: &RecordedCall| request.at < self.now - GRACE_PERIOD && !self.may_refuse(request);
+        if let Some(request) = self.recent_vote_requests().find(|request| deserves_vote(request)) {
             return Some(Problem::new(RULE_GRANT_VOTE, "no vote request gets True", [request.evidence_line("")]));
         }
+        self.missing_vote_request()
+    }
+
+    fn heartbeat_without_leadership(&self, heartbeat: &RecordedCall) -> Option<Problem> {
+        // If `is_leader()` has worked before, the node has probably led too briefly for a poll to see it.
+        let has_led = self.history.calls.iter().any(RecordedCall::confirms_leadership);
+        let heartbeat_to_itself = self.call_to_itself(RecordedCall::is_heartbeat);
+        let rule = if has_led || heartbeat_to_itself.is_some() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
+
+        let text = format!("{} sends a heartbeat, but is_leader() does not return True", heartbeat.calling_node()?);
+        let mut evidence = Vec::from_iter(heartbeat_to_itself);
+        evidence.push(heartbeat.evidence_line(""));
+        Some(Problem::new(rule, text, evidence))
+    }
+
+    fn vote_without_leadership(&self, vote: &RecordedCall) -> Option<Problem> {
+        let candidate = vote.calling_node()?;
+        let mut text = format!("{candidate} gets a vote, but does not lead");
+        let mut evidence = Vec::new();
+
+        let own_refusal =
+            self.call_to_itself(|call| call.to == candidate && call.is_vote_request() && !call.returned_truthy());
+        let rule = if let Some(own_refusal) = own_refusal {
+            text.push_str("; it also asks itself, and refuses");
+            evidence.push(own_refusal);
+            RULE_ASK_OTHERS
+        } else if self.has_called_stopped_node(self.since) {
+            RULE_ONE_VOTER_SUFFICES
+        } else {
+            RULE_BECOME_LEADER
+        };
+
+        evidence.push(vote.evidence_line("two votes including its own"));
+        Some(self.with_exception(Some(candidate), Problem::new(rule, text, evidence)))
+    }
+
+    /// A stub may refuse its vote, and so may a node that became a candidate at about the same time.
+    fn may_refuse(&self, request: &RecordedCall) -> bool {
+        let voter = request.to;
+        let is_stub = matches!(self.history.nodes.get(&voter), Some(NodeState::Stub(_)));
+        let is_rival_request =
+            |other: &RecordedCall| other.from == Caller::Node(voter) && (other.at - request.at).abs() < 1.0;
+        is_stub || self.recent_vote_requests().any(is_rival_request)
+    }
+
+    /// Detects that vote requests have stopped, or have never started.
+    fn missing_vote_request(&self) -> Option<Problem> {
         // The checks wait for at least three timeouts, so a working timer fires in the second half of that time.
         let midpoint = f64::midpoint(self.since, self.now);
         let last_request = self.history.peer_calls(0.0..).filter(|call| call.is_vote_request()).last();
-        let (rule, text) = match last_request {
-            Some(request) if request.at >= midpoint => return None,
-            _ if self.has_called_stopped_node(midpoint) => {
-                (RULE_ONE_VOTER_SUFFICES, "a stopped node is still called, but a running node gets no vote request")
-            }
-            Some(_) => (RULE_RETRY_ELECTION, "no further vote request reaches another node"),
-            None if self.history.failed_lookup_times.is_empty() => {
-                (RULE_START_ELECTION, "no vote request reaches another node")
-            }
-            None => (RULE_RETRY_ELECTION, "no vote request reaches a running node"),
+        if last_request.is_some_and(|request| request.at >= midpoint) {
+            return None;
+        }
+
+        let (rule, text) = if self.has_called_stopped_node(midpoint) {
+            (RULE_ONE_VOTER_SUFFICES, "a stopped node is still called, but a running node gets no vote request")
+        } else if last_request.is_some() {
+            (RULE_RETRY_ELECTION, "no further vote request reaches another node")
+        } else if self.history.failed_lookup_times.is_empty() {
+            (RULE_START_ELECTION, "no vote request reaches another node")
+        } else {
+            (RULE_RETRY_ELECTION, "no vote request reaches a running node")
         };
         let evidence = last_request.map(|call| call.evidence_line("the last request"));
-        Some(self.missing_call(None, Problem::new(rule, text, evidence)))
+        Some(self.with_reason_for_missing_call(None, Problem::new(rule, text, evidence)))
+    }
+}
+
+// Step 3: the leader sends heartbeats, they prevent new elections, and it stays the leader.
+impl Run<'_> {
+    fn heartbeat_problem(&self) -> Option<Problem> {
+        // A leader that hangs in `leader_receive_log()` may stop its heartbeats too, but that is only a consequence.
+        let pending_append = self.recent_client_calls().find(|call| call.ended_at.is_none());
+        let end = pending_append.map_or(self.now, |call| call.at);
+
+        for request in self.recent_vote_requests().filter(|call| call.at < end) {
+            if let Some(problem) = self.needless_election(request) {
+                return Some(problem);
+            }
+        }
+
+        // Stubs start no elections, so also look for a node that has waited too long at the end.
+        for (node, state) in &self.history.nodes {
+            if !matches!(state, NodeState::Stopped)
+                && let Some(problem) = self.missing_heartbeat(*node, end, MAX_ELECTION_TIMEOUT)
+            {
+                return Some(problem);
+            }
+        }
+
+        self.history.calls.iter().find_map(|call| self.needless_step_down(call))
+    }
+
+    /// Explains a vote request that was sent although there was a leader.
+    fn needless_election(&self, request: &RecordedCall) -> Option<Problem> {
+        let candidate = request.calling_node()?;
+        let poll = self.true_poll_before(request.at)?;
+        let request_line = request.evidence_line("a needless election");
+
+        if poll.to == candidate {
+            let text = format!("{candidate} leads, and starts an election");
+            return Some(Problem::new(RULE_STOP_TIMER, text, [poll.evidence_line(""), request_line]));
+        }
+
+        if let Some(heartbeat) = self.last_heartbeat(candidate, request.at) {
+            let gap = request.at - heartbeat.at;
+            if gap < MIN_ELECTION_TIMEOUT {
+                let text = format!("{candidate} starts an election {gap:.1} s after a heartbeat");
+                return Some(Problem::new(RULE_RESET_TIMER, text, [heartbeat.evidence_line(""), request_line]));
+            }
+        }
+
+        self.missing_heartbeat(candidate, request.at, MIN_ELECTION_TIMEOUT)
+    }
+
+    /// Detects that another node leads at the time `at`, but `follower` has had no heartbeat for `limit` seconds.
+    fn missing_heartbeat(&self, follower: NodeId, at: f64, limit: f64) -> Option<Problem> {
+        // A new leader needs time for its first heartbeat, so the same node must have led a little earlier too.
+        let leader = self.true_poll_before(at)?.to;
+        let earlier_poll = self.true_poll_before(at - GRACE_PERIOD)?;
+        if earlier_poll.to != leader || leader == follower {
+            return None;
+        }
+
+        let last_heartbeat = self.last_heartbeat(follower, at);
+        let started_at = self.history.started_at.get(&follower).copied().unwrap_or_default();
+        let waiting_since = last_heartbeat.map_or(started_at, |call| call.at.max(started_at));
+        let gap = at - waiting_since;
+        if gap < limit {
+            return None;
+        }
+
+        let text = if self.history.peer_calls(0.0..).any(RecordedCall::is_heartbeat) {
+            format!("{leader} leads, but {follower} gets no heartbeat for {gap:.0} s")
+        } else {
+            format!("{leader} leads, but sends no heartbeat")
+        };
+        let mut evidence = Vec::from_iter(last_heartbeat.map(|call| call.evidence_line("its last heartbeat")));
+        evidence.push(earlier_poll.evidence_line(""));
+        Some(self.with_reason_for_missing_call(Some(leader), Problem::new(RULE_SEND_HEARTBEATS, text, evidence)))
+    }
+
+    /// Detects that `poll` is a leader's first False, although it has had no reason to step down since its last True.
+    fn needless_step_down(&self, poll: &RecordedCall) -> Option<Problem> {
+        let is_false_poll = poll.is_leader_poll() && poll.response.is_some() && !poll.returned_truthy();
+        if !is_false_poll {
+            return None;
+        }
+        let node = poll.to;
+        let true_poll = self.true_poll_before(poll.at)?;
+        if true_poll.to != node {
+            return None;
+        }
+
+        // Any peer call between the two polls may be a reason to step down, except a heartbeat that a follower accepts.
+        for call in self.history.peer_calls(true_poll.at - POLL_INTERVAL..).take_while(|call| call.at < poll.at) {
+            let is_between_polls = call.ended_at.is_none_or(|ended_at| ended_at > true_poll.at);
+            let is_accepted_by_follower = call.to != node && call.is_heartbeat() && call.is_accepted();
+            if is_between_polls && !is_accepted_by_follower {
+                return None;
+            }
+        }
+
+        let text = format!("{node} stops leading, although no other node calls it");
+        let mut evidence = vec![true_poll.evidence_line(""), poll.evidence_line("this must be True")];
+        evidence.extend(self.call_to_itself(RecordedCall::is_heartbeat));
+        Some(Problem::new(RULE_STABLE_LEADER, text, evidence))
+    }
+
+    fn last_heartbeat(&self, follower: NodeId, before: f64) -> Option<&RecordedCall> {
+        let heartbeats = self.history.peer_calls(0.0..).filter(|call| call.is_heartbeat() && call.to == follower);
+        heartbeats.filter(|call| call.ended_at.is_some_and(|ended_at| ended_at < before)).last()
+    }
+}
+
+// Step 4: the leader takes a string from the client and sends it, and a follower accepts it.
+impl Run<'_> {
+    fn replication_problem(&self) -> Option<Problem> {
+        if let Some(problem) = self.recent_client_calls().find_map(Problem::of_call) {
+            return Some(problem);
+        }
+
+        // A node that is no longer the leader rightly ignores the string.
+        let is_to_leader = |call: &RecordedCall| self.true_poll_before(call.at).is_some_and(|poll| poll.to == call.to);
+        let append = self.recent_client_calls().find(|call| is_to_leader(call))?;
+        if let Some(MethodResponse::Value(Value::Nil)) = append.response {
+            let text = format!("leader_receive_log() of {} returns None", append.to);
+            return Some(Problem::new(RULE_RETURN_VALUE, text, [append.evidence_line("")]));
+        }
+
+        let strings: Vec<&str> = self.recent_client_calls().filter_map(RecordedCall::appended_text).collect();
+        if !strings.iter().any(|string| self.history.may_have_sent(append.at.., string)) {
+            let text = "no call to a follower contains the string";
+            let problem = Problem::new(RULE_REPLICATE, text, [append.evidence_line("")]);
+            return Some(self.with_reason_for_missing_call(Some(append.to), problem));
+        }
+
+        let has_string = |call: &RecordedCall| strings.iter().any(|string| call.contains_text(string));
+        let deliveries: Vec<_> = self.history.peer_calls(append.at..).filter(|call| has_string(call)).collect();
+        if deliveries.iter().any(|call| call.is_accepted()) {
+            return None;
+        }
+        let refusal = deliveries.first()?;
+        Some(Problem::new(RULE_ACCEPT_STRING, "no follower accepts the string", [refusal.evidence_line("")]))
+    }
+}
+
+// Queries that the steps use. "Recent" means at or after `self.since`.
+impl Run<'_> {
+    /// Returns true if a recent poll has returned True. This does not count if no node has ever reached another one.
+    fn has_had_leader(&self) -> bool {
+        let has_true_poll = self.history.calls.iter().any(|call| call.at >= self.since && call.confirms_leadership());
+        has_true_poll && self.history.peer_calls(0.0..).next().is_some()
+    }
+
+    /// Returns true if the node's latest start was at or before the time `at`, and it has not stopped since.
+    fn has_run_since(&self, node: NodeId, at: f64) -> bool {
+        self.has_started_by(node, at) && !matches!(self.history.nodes.get(&node), Some(NodeState::Stopped))
+    }
+
+    fn has_started_by(&self, node: NodeId, at: f64) -> bool {
+        self.history.started_at.get(&node).is_some_and(|started_at| *started_at <= at)
     }
 
     /// Returns true if any node has tried to call a stopped node at or after the time `since`.
@@ -237,155 +446,110 @@ impl Run<'_> {
         self.history.failed_lookup_times.last().is_some_and(|at| *at >= since)
     }
 
-    fn heartbeats(&self) -> Option<Problem> {
-        // A leader that hangs in `leader_receive_log()` may stop its heartbeats too, but that is only a consequence.
-        let pending_append = self.client_calls().find(|call| call.ended_at.is_none());
-        let end = pending_append.map_or(self.now, |call| call.at);
-        let requests = self.history.peer_calls(self.since..).filter(|call| call.is_vote_request() && call.at < end);
-        let running_nodes = self.history.nodes.iter().filter(|(_, state)| !matches!(state, NodeState::Stopped));
-        // Stubs start no elections, so also look for a node that has waited too long at the end.
-        (requests.clone().find_map(|request| self.needless_election(request)))
-            .or_else(|| running_nodes.clone().find_map(|(node, _)| self.missing_heartbeat(*node, end, MAX_TIMEOUT)))
-            .or_else(|| self.history.calls.iter().find_map(|call| self.needless_step_down(call)))
+    /// Returns the last recent poll that returned True, if it was at most [`POLL_INTERVAL`] before the time `at`.
+    fn true_poll_before(&self, at: f64) -> Option<&RecordedCall> {
+        let earliest = self.since.max(at - POLL_INTERVAL);
+        let end = self.history.calls.partition_point(|call| call.at < at);
+        let newest_first = self.history.calls[..end].iter().rev();
+        newest_first.take_while(|call| call.at >= earliest).find(|call| call.confirms_leadership())
     }
 
-    /// Explains a vote request that was sent although there was a leader.
-    fn needless_election(&self, request: &RecordedCall) -> Option<Problem> {
-        let (candidate, poll) = (request.calling_node()?, self.leader_poll_before(request.at)?);
-        let (rule, text, earlier_call) = match self.last_heartbeat(candidate, request.at) {
-            _ if poll.to == candidate => (RULE_STOP_TIMER, format!("{candidate} leads, and starts an election"), poll),
-            Some(heartbeat) if request.at - heartbeat.at < MIN_TIMEOUT => {
-                let text =
-                    format!("{candidate} starts an election {:.1} s after a heartbeat", request.at - heartbeat.at);
-                (RULE_RESET_TIMER, text, heartbeat)
-            }
-            _ => return self.missing_heartbeat(candidate, request.at, MIN_TIMEOUT),
-        };
-        Some(Problem::new(rule, text, [earlier_call.evidence_line(""), request.evidence_line("a needless election")]))
+    fn recent_vote_requests(&self) -> impl Iterator<Item = &RecordedCall> {
+        self.history.peer_calls(self.since..).filter(|call| call.is_vote_request())
     }
 
-    /// Detects that `poll` is a leader's first False, although nothing has challenged the leader since its last True.
-    fn needless_step_down(&self, poll: &RecordedCall) -> Option<Problem> {
-        let (node, is_false) = (poll.to, poll.is_leader_poll() && poll.response.is_some() && !poll.returned_truthy());
-        let last_true = self.leader_poll_before(poll.at).filter(|earlier| is_false && earlier.to == node)?;
-        let is_challenge = |call: &RecordedCall| call.to == node || !call.is_heartbeat() || !call.is_accepted();
-        let calls = self.history.peer_calls(last_true.at - POLL_INTERVAL..).take_while(|call| call.at < poll.at);
-        let mut calls = calls.filter(|call| call.ended_at.is_none_or(|ended_at| ended_at > last_true.at));
-        let evidence = [last_true.evidence_line(""), poll.evidence_line("this must be True")];
-        let evidence = evidence.into_iter().chain(self.own_call(RecordedCall::is_heartbeat));
-        let text = format!("{node} stops leading, although no other node calls it");
-        (!calls.any(is_challenge)).then(|| Problem::new(RULE_STABLE_LEADER, text, evidence))
-    }
-
-    /// Returns the first call of a node to itself that satisfies `predicate`.
-    fn own_call(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<EvidenceLine> {
-        let call = self.history.calls.iter().find(|call| call.from == Caller::Node(call.to) && predicate(call))?;
-        Some(call.evidence_line("to itself"))
-    }
-
-    /// Detects that another node leads at the time `at`, but `follower` has had no heartbeat for `limit` seconds.
-    fn missing_heartbeat(&self, follower: NodeId, at: f64, limit: f64) -> Option<Problem> {
-        let (poll, heartbeat) = (self.leader_poll_before(at - GRACE_PERIOD)?, self.last_heartbeat(follower, at));
-        let started_at = self.history.started_at.get(&follower).copied().unwrap_or_default();
-        let (leader, gap) = (poll.to, at - heartbeat.map_or(started_at, |call| call.at.max(started_at)));
-        if leader == follower || gap < limit || self.leader_poll_before(at)?.to != leader {
-            return None;
-        }
-        let text = match self.history.peer_calls(0.0..).any(RecordedCall::is_heartbeat) {
-            true => format!("{leader} leads, but {follower} gets no heartbeat for {gap:.0} s"),
-            false => format!("{leader} leads, but sends no heartbeat"),
-        };
-        let evidence = heartbeat.map(|call| call.evidence_line("its last heartbeat"));
-        let evidence = evidence.into_iter().chain([poll.evidence_line("")]);
-        Some(self.missing_call(Some(leader), Problem::new(RULE_SEND_HEARTBEATS, text, evidence)))
-    }
-
-    fn last_heartbeat(&self, follower: NodeId, before: f64) -> Option<&RecordedCall> {
-        let calls = self.history.peer_calls(0.0..).filter(|call| call.is_heartbeat() && call.to == follower);
-        calls.filter(|call| call.ended_at.is_some_and(|ended_at| ended_at < before)).last()
-    }
-
-    /// Returns a call of `is_leader()` that returned True just before the time `at`.
-    fn leader_poll_before(&self, at: f64) -> Option<&RecordedCall> {
-        let calls = &self.history.calls[..self.history.calls.partition_point(|call| call.at < at)];
-        let mut recent_calls = calls.iter().rev().take_while(|call| call.at >= self.since.max(at - POLL_INTERVAL));
-        recent_calls.find(|call| call.confirms_leadership())
-    }
-
-    fn client_calls(&self) -> impl Iterator<Item = &RecordedCall> + Clone {
+    fn recent_client_calls(&self) -> impl Iterator<Item = &RecordedCall> {
         self.history.calls.iter().filter(|call| call.from == Caller::Client && call.at >= self.since)
     }
 
-    fn replication(&self) -> Option<Problem> {
-        if let Some(problem) = self.client_calls().find_map(Problem::of_call) {
-            return Some(problem);
-        }
-        // A node that is no longer the leader rightly ignores the string.
-        let is_to_leader =
-            |call: &&RecordedCall| self.leader_poll_before(call.at).is_some_and(|poll| poll.to == call.to);
-        let append = self.client_calls().find(is_to_leader)?;
-        if let Some(MethodResponse::Value(Value::Nil)) = append.response {
-            let text = format!("leader_receive_log() of {} returns None", append.to);
-            return Some(Problem::new(RULE_RETURN_VALUE, text, [append.evidence_line("")]));
-        }
-        let texts = self.client_calls().filter_map(RecordedCall::appended_text);
-        if !texts.clone().any(|text| self.history.may_have_sent(append.at.., text)) {
-            let (text, evidence) = ("no call to a follower contains the string", [append.evidence_line("")]);
-            return Some(self.missing_call(Some(append.to), Problem::new(RULE_REPLICATE, text, evidence)));
-        }
-        let has_string = |call: &&RecordedCall| texts.clone().any(|text| call.contains_text(text));
-        let mut calls = self.history.peer_calls(append.at..).filter(has_string);
-        let refusal = calls.clone().next().filter(|_| !calls.any(RecordedCall::is_accepted))?;
-        Some(Problem::new(RULE_ACCEPT_STRING, "no follower accepts the string", [refusal.evidence_line("")]))
+    /// Returns the first call of a node to itself that satisfies `predicate`.
+    fn call_to_itself(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<EvidenceLine> {
+        let call = self.history.calls.iter().find(|call| call.from == Caller::Node(call.to) && predicate(call))?;
+        Some(call.evidence_line("to itself"))
     }
+}
 
+// Adding the reason for a problem. `node` is the node whose step is missing, or `None` if it could be any running node.
+impl Run<'_> {
     /// Adds an exception or a wrong address, if there is one, to the problem of a call that `node` has not made.
-    fn missing_call(&self, node: Option<NodeId>, problem: Problem) -> Problem {
-        let (text, problem) = (problem.text.clone(), self.with_exception(node, problem));
-        match self.wrong_address() {
-            // A wrong address explains a network error, but no other exception.
-            Some(address) if problem.rule != RULE_NO_EXCEPTION => {
-                Problem { node, ..Problem::new(RULE_ADDRESSES, format!("{text}; {address}"), problem.evidence) }
-            }
-            _ => problem,
+    fn with_reason_for_missing_call(&self, node: Option<NodeId>, problem: Problem) -> Problem {
+        let original_text = problem.text.clone();
+        let problem = self.with_exception(node, problem);
+
+        // A wrong address explains a network error, but no other exception.
+        if problem.rule == RULE_NO_EXCEPTION {
+            return problem;
         }
+        let Some(wrong_address) = self.describe_wrong_address() else { return problem };
+        let text = format!("{original_text}; {wrong_address}");
+        Problem { node, ..Problem::new(RULE_ADDRESSES, text, problem.evidence) }
     }
 
-    fn wrong_address(&self) -> Option<String> {
+    fn describe_wrong_address(&self) -> Option<String> {
         let history = self.history;
-        // An unknown host is harmless if the node has stopped, or reaches the others too, as with `range(4)`.
-        let is_harmless = |at: f64, node| {
-            !matches!(history.nodes.get(&node), Some(NodeState::Serving(_)))
-                || history.peer_calls(at - 1.0..).any(|call| call.from == Caller::Node(node))
-        };
-        let unknown_host = history.unknown_host.iter().filter(|(at, node, _)| !is_harmless(*at, *node));
-        let unknown_host = unknown_host.map(|(_, node, host)| format!("{node} looks for the unknown host {host}"));
-        let own_call = history.calls.iter().find(|call| call.from == Caller::Node(call.to));
-        let own_call = own_call.filter(|_| history.peer_calls(0.0..).next().is_none());
-        let own_call = own_call.map(|call| format!("{} calls only itself", call.to));
-        unknown_host.chain(history.wrong_port_warning.clone()).chain(own_call).next()
+        if let Some((at, node, host)) = &history.unknown_host {
+            // An unknown host is harmless if the node has stopped, or if it reaches the others too. For example, a loop
+            // over `range(4)` calls node_0, and then the real nodes.
+            let is_serving = matches!(history.nodes.get(node), Some(NodeState::Serving(_)));
+            let reaches_others = history.peer_calls(at - 1.0..).any(|call| call.from == Caller::Node(*node));
+            if is_serving && !reaches_others {
+                return Some(format!("{node} looks for the unknown host {host}"));
+            }
+        }
+
+        if let Some(warning) = &history.wrong_port_warning {
+            return Some(warning.clone());
+        }
+
+        if history.peer_calls(0.0..).next().is_some() {
+            return None;
+        }
+        let call_to_itself = history.calls.iter().find(|call| call.from == Caller::Node(call.to))?;
+        Some(format!("{} calls only itself", call_to_itself.to))
     }
 
-    /// Adds the most serious exception that `node` has printed since its last start. `None` stands for all running
-    /// nodes. A correct node may print the network errors that it catches, so these do not count.
+    /// Sets the problem's node, and adds the most serious exception that `node` has printed since its last start.
     fn with_exception(&self, node: Option<NodeId>, mut problem: Problem) -> Problem {
         problem.node = node;
-        let exceptions = self.history.exceptions.iter().filter(|(at, source, _)| match node {
-            Some(node) => node == *source && self.history.started_at.get(source).is_some_and(|started| started <= at),
-            None => self.has_run_since(*source, *at),
+
+        let exceptions = self.history.exceptions.iter().filter(|(at, raising_node, _)| match node {
+            Some(node) => node == *raising_node && self.has_started_by(node, *at),
+            None => self.has_run_since(*raising_node, *at),
         });
-        let exceptions = exceptions.map(|(at, node, exception)| {
-            ((exception.ends_thread, !is_network_error(&exception.text)), *at, *node, exception)
-        });
-        let exceptions = exceptions.filter(|(severity, ..)| *severity > (false, false));
-        let Some((_, at, node, exception)) = exceptions.max_by_key(|(severity, ..)| *severity) else { return problem };
-        let source = exception.summary().to_string();
-        problem.evidence.push(EvidenceLine::printed(at, node, &exception.text));
-        Problem {
-            rule: rule_for_exception(&source),
-            text: format!("{}; the code raises {source}", problem.text),
-            source,
-            ..problem
+        // Of equally serious exceptions, `max_by_key` returns the latest.
+        let most_serious = exceptions.max_by_key(|(_, _, exception)| Severity::of(exception));
+        let Some((at, raising_node, exception)) = most_serious else { return problem };
+        if Severity::of(exception) == Severity::CaughtNetworkError {
+            // A correct node may print the network errors that it catches.
+            return problem;
+        }
+
+        let summary = exception.summary();
+        problem.rule = rule_for_exception(summary);
+        problem.text.push_str(&format!("; the code raises {summary}"));
+        problem.detail = summary.to_string();
+        problem.evidence.push(EvidenceLine::printed(*at, *raising_node, &exception.text));
+        problem
+    }
+}
+
+/// How serious a printed exception is, from least to most. An uncaught exception ends its thread.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    CaughtNetworkError,
+    CaughtOther,
+    UncaughtNetworkError,
+    UncaughtOther,
+}
+
+impl Severity {
+    fn of(exception: &PrintedException) -> Severity {
+        if is_network_error(&exception.text) {
+            if exception.ends_thread { Severity::UncaughtNetworkError } else { Severity::CaughtNetworkError }
+        } else if exception.ends_thread {
+            Severity::UncaughtOther
+        } else {
+            Severity::CaughtOther
         }
     }
 }

@@ -1,5 +1,10 @@
 //! Runs the autograder's checks on a pool of threads. Each job runs one check on one student's file. Each thread has
 //! its own [`StudentPlayer`], which runs the file as a simulated three-node cluster.
+//!
+//! The *startup check* tests whether the nodes start at all. It runs once per file, before the file's other checks.
+//!
+//! A failed check has a *story*, a script that reproduces the failure. The job also *shrinks* the story: it removes the
+//! lines that are not needed to reproduce the failure.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,7 +15,7 @@ use std::time::{Duration, Instant};
 use raft_lab::text::unpoisoned;
 
 use super::checks::{CHECKS, Check, CheckGroup, CheckOutcome};
-use super::result::{CheckError, inconclusive};
+use super::result::{CheckError, CheckFailure, inconclusive};
 use super::story;
 use crate::exam::student::processes::Python;
 use crate::exam::student::world::player::StudentPlayer;
@@ -19,7 +24,7 @@ use crate::terminal::output::{Failure, ProgressLine};
 
 /// The number of threads is capped because each keeps up to 20 files open, and the OS limit may be as low as 256.
 const MAX_THREADS: usize = 8;
-/// The time that may be spent per file on shrinking stories. A *story* is a script that reproduces a failed check.
+/// The time that may be spent per file on shrinking stories.
 const SHRINK_BUDGET: Duration = Duration::from_secs(2);
 /// The part of [`SHRINK_BUDGET`] that a single story may use.
 const SHRINK_BUDGET_PER_STORY: Duration = Duration::from_millis(500);
@@ -38,16 +43,17 @@ struct CheckQueue {
     checks: Vec<&'static Check>,
     /// Whether to build an HTML page for each failed check (`--save`).
     builds_pages: bool,
+    /// The number of the next job to run. The jobs of the first file come first, then those of the second, and so on.
     next_job: AtomicUsize,
     result_sender: Sender<FinishedJob>,
 }
 
 struct FinishedJob {
     /// The index of the file in [`CheckQueue::files`].
-    file: usize,
+    file_index: usize,
     check_name: &'static str,
     /// Usually one outcome. See [`CheckQueue::run_job`] for the exceptions.
-    results: Vec<CheckOutcome>,
+    outcomes: Vec<CheckOutcome>,
 }
 
 struct FileProgress {
@@ -77,6 +83,7 @@ pub fn start(
     let job_count = files.len() * checks.len();
     let file_progress =
         files.iter().map(|_| FileProgress { unfinished_jobs: checks.len(), outcomes: Vec::new() }).collect();
+
     let (result_sender, receiver) = channel();
     let queue = Arc::new(CheckQueue {
         files,
@@ -85,48 +92,70 @@ pub fn start(
         next_job: AtomicUsize::new(0),
         result_sender,
     });
+
     // Create one player on this thread, so that a failure to start Python is returned to the caller. The empty path is
     // a placeholder: each job sets the student's file.
     let first_player = StudentPlayer::new(python, PathBuf::new())?;
-    for _ in 1..threads.min(MAX_THREADS).min(job_count) {
-        let (queue, python) = (queue.clone(), python.clone());
-        // If this worker cannot start Python, the other workers take over its jobs.
+    let worker_count = threads.min(MAX_THREADS).min(job_count);
+    for _ in 1..worker_count {
+        let queue = queue.clone();
+        let python = python.clone();
         start_thread("checks", move || {
-            StudentPlayer::new(&python, PathBuf::new()).map(|player| queue.run_worker(player))
+            // If this worker cannot start Python, the other workers take over its jobs.
+            if let Ok(player) = StudentPlayer::new(&python, PathBuf::new()) {
+                queue.run_worker(player);
+            }
         })?;
     }
     start_thread("checks", move || queue.run_worker(first_player))?;
+
     Ok(ResultCollector { receiver, files: file_progress, finished_count: 0, job_count, progress: ProgressLine::new() })
 }
 
 impl ResultCollector {
-    /// Waits for all results of one file, and returns them in the order of [`CHECKS`]. `file` is an index into the
+    /// Waits for all outcomes of one file, and returns them in the order of [`CHECKS`]. `file_index` refers to the
     /// `paths` that were passed to [`start`].
-    pub fn wait_for(&mut self, file: usize) -> Result<Vec<CheckOutcome>, Failure> {
-        while self.files[file].unfinished_jobs > 0 {
-            let disconnected = |_| Failure::Failed("cannot run any more checks".to_string());
-            let FinishedJob { file, check_name, results } = self.receiver.recv().map_err(disconnected)?;
-            self.finished_count += 1;
-            self.progress.show(format_args!("{} of {} checks: {check_name} done", self.finished_count, self.job_count));
-            self.files[file].unfinished_jobs -= 1;
-            self.files[file].outcomes.extend(results);
+    pub fn wait_for(&mut self, file_index: usize) -> Result<Vec<CheckOutcome>, Failure> {
+        while self.files[file_index].unfinished_jobs > 0 {
+            self.receive_finished_job()?;
         }
         self.progress.clear();
-        let mut results = std::mem::take(&mut self.files[file].outcomes);
-        results.sort_by_key(|result| CHECKS.iter().position(|check| check.name == result.check.name));
-        Ok(results)
+
+        let mut outcomes = std::mem::take(&mut self.files[file_index].outcomes);
+        outcomes.sort_by_key(|outcome| CHECKS.iter().position(|check| check.name == outcome.check.name));
+        Ok(outcomes)
+    }
+
+    /// Waits until a job finishes, for any file, and stores its outcomes.
+    fn receive_finished_job(&mut self) -> Result<(), Failure> {
+        let Ok(FinishedJob { file_index, check_name, outcomes }) = self.receiver.recv() else {
+            return Err(Failure::Failed("cannot run any more checks".to_string()));
+        };
+
+        self.finished_count += 1;
+        self.progress.show(format_args!("{} of {} checks: {check_name} done", self.finished_count, self.job_count));
+
+        let file = &mut self.files[file_index];
+        file.unfinished_jobs -= 1;
+        file.outcomes.extend(outcomes);
+        Ok(())
     }
 }
 
 impl CheckQueue {
+    /// Runs jobs until none is left, or until the [`ResultCollector`] has been dropped.
     fn run_worker(&self, mut player: StudentPlayer) {
         loop {
-            let next_job = self.next_job.fetch_add(1, Ordering::Relaxed);
-            let (file_index, check) = (next_job / self.checks.len(), self.checks[next_job % self.checks.len()]);
+            let job_number = self.next_job.fetch_add(1, Ordering::Relaxed);
+            let file_index = job_number / self.checks.len();
+            let check = self.checks[job_number % self.checks.len()];
             let Some(file) = self.files.get(file_index) else { return };
+
             player.set_file(file.path.clone());
-            let results = self.run_job(file, check, &mut player);
-            if self.result_sender.send(FinishedJob { file: file_index, check_name: check.name, results }).is_err() {
+            let outcomes = self.run_job(file, check, &mut player);
+
+            let sent = self.result_sender.send(FinishedJob { file_index, check_name: check.name, outcomes });
+            if sent.is_err() {
                 return;
             }
         }
@@ -138,37 +167,56 @@ impl CheckQueue {
     /// did not pass, or the user selected it, the first job also returns its outcome. A job can therefore return two
     /// outcomes. If `check` is the startup check and another job has already run it, this job returns none.
     fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
-        let (startup_check, mut results) = (&CHECKS[0], Vec::new());
+        let startup_check = &CHECKS[0];
+        let is_startup_selected = self.checks[0].name == startup_check.name;
+        let mut outcomes = Vec::new();
+
         let startup_ok = *file.startup_ok.get_or_init(|| {
             let outcome = self.run_check(file, startup_check, player);
-            let startup_ok = outcome.result.is_ok();
-            results.extend(Some(outcome).filter(|_| !startup_ok || self.checks[0].name == startup_check.name));
-            startup_ok
+            let has_passed = outcome.result.is_ok();
+            if !has_passed || is_startup_selected {
+                outcomes.push(outcome);
+            }
+            has_passed
         });
-        if check.name != startup_check.name {
-            results.push(match startup_ok {
-                true => self.run_check(file, check, player),
-                false => CheckOutcome { check, result: inconclusive("needs nodes that start"), warning: None },
-            });
+        if check.name == startup_check.name {
+            return outcomes;
         }
-        results
+
+        if startup_ok {
+            outcomes.push(self.run_check(file, check, player));
+        } else {
+            outcomes.push(CheckOutcome { check, result: inconclusive("needs nodes that start"), warning: None });
+        }
+        outcomes
     }
 
     fn run_check(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> CheckOutcome {
-        player.world_mut().clear();
-        let mut result = (check.run)(player.world_mut());
-        let warning =
-            player.world_mut().history.forbidden_imports_warning().filter(|_| check.group == CheckGroup::Startup);
+        let world = player.world_mut();
+        world.clear();
+        let mut result = (check.run)(world);
+        let warning = if check.group == CheckGroup::Startup { world.history.forbidden_imports_warning() } else { None };
+
         if let Err(CheckError::Fail(failure)) = &mut result {
-            let (started_at, shrink_budget) = (Instant::now(), *unpoisoned(file.shrink_budget.lock()));
-            story::shrink(player, failure, started_at + shrink_budget.min(SHRINK_BUDGET_PER_STORY));
-            let mut shrink_budget = unpoisoned(file.shrink_budget.lock());
-            *shrink_budget = shrink_budget.saturating_sub(started_at.elapsed());
-            drop(shrink_budget);
+            file.shrink_story(player, failure);
             if self.builds_pages {
                 failure.page = story::saved_page_json(player, failure);
             }
         }
         CheckOutcome { check, result, warning }
+    }
+}
+
+impl QueuedFile {
+    /// Shrinks the failure's story, and subtracts the time that this takes from the file's budget.
+    fn shrink_story(&self, player: &mut StudentPlayer, failure: &mut CheckFailure) {
+        let started_at = Instant::now();
+        // Copy the value, so that the lock is released at once. Other threads need it, and it is taken again below.
+        let unused_budget: Duration = *unpoisoned(self.shrink_budget.lock());
+        let deadline = started_at + unused_budget.min(SHRINK_BUDGET_PER_STORY);
+        story::shrink(player, failure, deadline);
+
+        let mut budget = unpoisoned(self.shrink_budget.lock());
+        *budget = budget.saturating_sub(started_at.elapsed());
     }
 }

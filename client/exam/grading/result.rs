@@ -1,11 +1,17 @@
 //! Defines the result of one check of the autograder, which tests the Raft nodes that students write in Python for a
 //! course assignment.
+//!
+//! A check passes, fails, or is *inconclusive*: it could not test what it is meant to test, for example because no
+//! leader was elected. A failure has *evidence*, the recorded calls and output lines that show it. A check that did not
+//! pass may also have a [`Problem`], the first step of the protocol that is missing or broken.
 
 use super::problem::Problem;
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::StoryError;
 use crate::terminal::json::Json;
+
+const MAX_EVIDENCE_CALLS: usize = 4;
 
 /// On success, contains the description that the report prints after "ok".
 pub type CheckResult = Result<String, CheckError>;
@@ -48,16 +54,21 @@ impl CheckError {
 
     /// Adds the problem to a failure, and replaces the failure's rule with that of the problem.
     pub fn with_problem(mut self, problem: Option<Problem>) -> CheckError {
-        if let (CheckError::Fail(failure), Some(problem)) = (&mut self, problem) {
-            let is_new = |line: &&EvidenceLine| failure.evidence.iter().all(|known| known.text != line.text);
-            let new_lines: Vec<_> = problem.evidence.iter().filter(is_new).cloned().collect();
+        if let CheckError::Fail(failure) = &mut self
+            && let Some(problem) = problem
+        {
+            let mut new_lines = problem.evidence.clone();
+            new_lines.retain(|line| failure.evidence.iter().all(|known| known.text != line.text));
             failure.evidence.extend(new_lines);
-            (failure.rule, failure.problem) = (problem.rule, Some(problem));
+
+            failure.rule = problem.rule;
+            failure.problem = Some(problem);
         }
         self
     }
 
-    /// Converts a failure that another check is responsible for. `prefix` precedes its message.
+    /// Turns a failure into an inconclusive result, whose reason is `prefix` followed by the failure's message. This is
+    /// for a failure that another check is responsible for.
     pub fn into_inconclusive(self, prefix: &str) -> CheckError {
         match self {
             CheckError::Fail(failure) => CheckError::Inconclusive(format!("{prefix}{}", failure.message), None),
@@ -67,9 +78,12 @@ impl CheckError {
 }
 
 impl CheckFailure {
-    /// Two failures with the same cause need the same explanation.
+    /// Returns a key that is equal for failures that need the same explanation. See [`Problem::cause`].
     pub fn cause(&self) -> (&'static str, &str) {
-        self.problem.as_ref().map_or((self.rule, ""), Problem::cause)
+        match &self.problem {
+            Some(problem) => problem.cause(),
+            None => (self.rule, ""),
+        }
     }
 }
 
@@ -104,10 +118,10 @@ impl RecordedCall {
     }
 }
 
-/// Returns an evidence line for each of the first four calls. The report prints `remark` next to each line.
+/// Returns an evidence line for each of the first few calls. The report prints `remark` next to each line.
 pub fn evidence_lines<'a>(
     calls: impl IntoIterator<Item = &'a RecordedCall>,
     remark: &'static str,
 ) -> Vec<EvidenceLine> {
-    calls.into_iter().take(4).map(|call| call.evidence_line(remark)).collect()
+    calls.into_iter().take(MAX_EVIDENCE_CALLS).map(|call| call.evidence_line(remark)).collect()
 }

@@ -1,8 +1,14 @@
 //! Finds the students' Python files that `client exam` grades. Each file implements a Raft node. A command-line
 //! argument may name a file, a directory of files, or a directory with one subdirectory per student.
 //!
-//! So that no student is overlooked, each entry of a directory either gets a row in the table of grades, or is listed
-//! at the end of the report. A listed entry does not affect the exit code, because it may be a stray file.
+//! A *row* is a path that is graded: it gets a report, and a row in the table of grades. A *node file* is a Python file
+//! that contains the text `request_vote`. In a student's directory, the rows are the node files. [`select_rows`]
+//! decides what happens if there are none.
+//!
+//! So that no student is overlooked, each entry of a directory either gets a row, or is listed as "not graded" at the
+//! end of the report. A listed entry does not affect the exit code, because it may be a stray file.
+//!
+//! Moodle, Gradescope and GitHub Classroom are services that collect submissions, and export them as directories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -10,7 +16,7 @@ use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::plain;
 
-use super::directory::{DirListing, StudentDir, archive_notice, extension, obstacle, read_error};
+use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, obstacle, read_error};
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
@@ -22,7 +28,7 @@ type RowCounts<'a> = BTreeMap<&'a Path, usize>;
 
 #[derive(Default)]
 pub struct Submissions {
-    /// The files to grade. If a student's directory has no Python file, the directory itself is listed.
+    /// The rows. A row is a directory if the student has no Python file.
     pub files: Vec<PathBuf>,
     /// Notices about skipped files in a student's directory. The key is the file in whose report it is printed.
     skip_notices: BTreeMap<PathBuf, String>,
@@ -31,19 +37,25 @@ pub struct Submissions {
 }
 
 impl Submissions {
-    /// `is_output` recognises what the exam itself has written among the submissions.
+    /// `names` are the command-line arguments. `is_output` recognises what the exam itself has written among the
+    /// submissions, such as the table of grades.
     pub fn find(names: &[String], is_output: &dyn Fn(&Path) -> bool) -> Result<Submissions, Failure> {
         if names.is_empty() {
             return Err(Failure::Usage("exam expects the Python file of a node, like node_JaneDoe.py".to_string()));
         }
+
         let mut submissions = Submissions::default();
         for path in names.iter().map(Path::new) {
-            let is_dir = fs::metadata(path).map_err(|error| Failure::Usage(read_error(path, &error)))?.is_dir();
-            match if is_dir { submissions.add_dir(path, is_output) } else { submissions.add_file(path) } {
-                Err(reason) if names.len() == 1 => return Err(Failure::Usage(reason)),
+            let metadata = fs::metadata(path).map_err(|error| Failure::Usage(read_error(path, &error)))?;
+            let result =
+                if metadata.is_dir() { submissions.add_dir(path, is_output) } else { submissions.add_file(path) };
+
+            if let Err(reason) = result {
+                if names.len() == 1 {
+                    return Err(Failure::Usage(reason));
+                }
                 // The argument is one student of several, as in `handed-in/*`. Its row will have the reason.
-                Err(_) => submissions.files.push(path.to_owned()),
-                Ok(()) => {}
+                submissions.files.push(path.to_owned());
             }
         }
 
@@ -57,7 +69,9 @@ impl Submissions {
     }
 
     fn add_file(&mut self, file: &Path) -> Result<(), String> {
-        File::open(file).map(|_| self.files.push(file.to_owned())).map_err(|error| read_error(file, &error))
+        File::open(file).map_err(|error| read_error(file, &error))?;
+        self.files.push(file.to_owned());
+        Ok(())
     }
 
     /// Adds the rows for a directory of submissions, and lists its other entries as not graded.
@@ -105,15 +119,15 @@ impl Submissions {
 
     /// Names the Python files and archives that are skipped in the directory of a student who has a row.
     fn list_skipped_files(&mut self, dir: &Path) {
-        let StudentDir { nodes, other_files, obstacles } = StudentDir::read(dir);
-        if nodes.is_empty() && other_files.is_empty() {
+        let StudentDir { node_files, other_python_files, obstacles } = StudentDir::read(dir);
+        if node_files.is_empty() && other_python_files.is_empty() {
             // The directory itself has the row, which gives the reason.
             return;
         }
 
-        if !nodes.is_empty() && !other_files.is_empty() {
-            let notice = format!("skipped (no request_vote): {}", format_file_list(&other_files, dir));
-            self.skip_notices.insert(nodes[0].clone(), notice);
+        if !node_files.is_empty() && !other_python_files.is_empty() {
+            let notice = format!("skipped (no request_vote): {}", format_file_list(&other_python_files, dir));
+            self.skip_notices.insert(node_files[0].clone(), notice);
         }
         for obstacle in obstacles {
             self.ungraded.insert(obstacle.path, obstacle.reason);
@@ -127,7 +141,9 @@ impl Submissions {
         let graded_students: BTreeSet<String> = other_rows.filter_map(|row| moodle_student(row)).collect();
 
         for row in std::mem::take(&mut self.files) {
-            if is_online_text(&row) && moodle_student(&row).is_some_and(|student| graded_students.contains(&student)) {
+            let is_redundant =
+                is_online_text(&row) && moodle_student(&row).is_some_and(|student| graded_students.contains(&student));
+            if is_redundant {
                 self.ungraded.insert(row, "online text of a student who has another row".to_string());
             } else {
                 self.files.push(row);
@@ -142,39 +158,56 @@ impl Submissions {
 
     /// Returns the last section of the report, or an empty string if every entry is graded.
     pub fn ungraded_section(&self) -> String {
-        let lines = self.ungraded.iter().map(|(path, reason)| plain(&format!("{}: {reason}", path.display())));
-        let list: String = lines.map(|line| format!("  {line}\n")).collect();
-        if list.is_empty() { list } else { format!("\nnot graded:\n{list}") }
+        if self.ungraded.is_empty() {
+            return String::new();
+        }
+
+        let mut section = "\nnot graded:\n".to_string();
+        for (path, reason) in &self.ungraded {
+            let line = plain(&format!("{}: {reason}", path.display()));
+            section.push_str(&format!("  {line}\n"));
+        }
+        section
     }
 }
 
 /// Reads a directory, and omits the subdirectories that hold output of the exam and no submission.
 fn read_without_output_dirs(path: &Path, is_output: &dyn Fn(&Path) -> bool) -> Result<DirListing, String> {
-    let is_page = |file: &PathBuf| extension(file) == "html" && is_output(file);
-    let has_only_pages = |DirListing { files, dirs }| dirs.is_empty() && !files.is_empty() && files.iter().all(is_page);
-    let has_output = |dir: &Path| is_output(dir) || DirListing::read(dir).is_ok_and(has_only_pages);
-
     let mut listing = DirListing::read(path)?;
-    listing.dirs.retain(|dir| !(has_output(dir) && StudentDir::read(dir).is_empty()));
+    listing.dirs.retain(|dir| {
+        let has_output = is_output(dir) || has_only_saved_pages(dir, is_output);
+        let is_output_dir = has_output && StudentDir::read(dir).is_empty();
+        !is_output_dir
+    });
     Ok(listing)
+}
+
+/// Returns true if the directory holds HTML pages of `client exam --save`, and nothing else.
+fn has_only_saved_pages(dir: &Path, is_output: &dyn Fn(&Path) -> bool) -> bool {
+    let Ok(DirListing { files, dirs }) = DirListing::read(dir) else { return false };
+    let is_saved_page = |file: &PathBuf| lowercase_extension(file) == "html" && is_output(file);
+    dirs.is_empty() && !files.is_empty() && files.iter().all(is_saved_page)
 }
 
 /// Returns the sorted paths that get a row in the table of grades, or `None` if nothing looks like a submission.
 fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
-    let is_submission = |file: &&PathBuf| file.is_file() && (is_python_file(file) || extension(file) == "zip");
+    let is_submission =
+        |file: &&PathBuf| file.is_file() && (is_python_file(file) || lowercase_extension(file) == "zip");
     let mut rows: Vec<PathBuf> = listing.files.iter().filter(is_submission).cloned().collect();
     if rows.is_empty() && listing.dirs.iter().all(|dir| StudentDir::read(dir).is_empty()) {
         return None;
     }
 
-    // Next to `.py` files, only a directory with a node counts as a student's.
-    let needs_node = rows.iter().any(|file| extension(file) == "py");
+    let has_top_level_py_file = rows.iter().any(|file| lowercase_extension(file) == "py");
     for dir in &listing.dirs {
         let contents = StudentDir::read(dir);
-        if needs_node || !contents.nodes.is_empty() {
-            rows.extend(contents.nodes);
-        } else if !contents.other_files.is_empty() {
-            rows.extend(contents.other_files);
+        if !contents.node_files.is_empty() {
+            rows.extend(contents.node_files);
+        } else if has_top_level_py_file {
+            // Next to `.py` files, only a directory with a node file counts as a student's.
+            continue;
+        } else if !contents.other_python_files.is_empty() {
+            rows.extend(contents.other_python_files);
         } else {
             rows.push(dir.clone());
         }
@@ -198,7 +231,7 @@ fn why_dir_has_no_row(dir: &Path) -> String {
     let contents = StudentDir::read(dir);
     if let Some(obstacle) = contents.obstacles.first() {
         obstacle.reason.clone()
-    } else if contents.nodes.is_empty() {
+    } else if contents.node_files.is_empty() {
         "no Python file in it contains request_vote".to_string()
     } else {
         // `StudentDir::read` has skipped the node, because the outer directory has Python files elsewhere.
@@ -223,6 +256,7 @@ fn is_online_text(row: &Path) -> bool {
 fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
     let name = |file: &PathBuf| file.strip_prefix(dir).unwrap_or(file).display().to_string();
     let list = files.iter().take(MAX_LISTED_FILES).map(name).collect::<Vec<_>>().join(", ");
+
     let omitted = files.len().saturating_sub(MAX_LISTED_FILES);
-    plain(&if omitted > 0 { format!("{list} and {omitted} more") } else { list })
+    if omitted > 0 { plain(&format!("{list} and {omitted} more")) } else { plain(&list) }
 }
