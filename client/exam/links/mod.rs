@@ -1,12 +1,19 @@
 //! Implements `client play --check`, which grades students' solutions to the puzzles of `client play`. Students submit
-//! their solutions as links.
+//! their solutions as links. The teacher collects the names and links in one file, the *list*, which may be copied from
+//! emails, a chat or a spreadsheet.
+//!
+//! - `check` scores each solution, and formats the results.
+//! - `list` pairs the names with the links, and `scan` finds a link in a line.
+//! - `mail` and `redirect` undo what mail programs and mail filters have done to the links.
 
 mod check;
+mod list;
 mod mail;
+mod redirect;
+mod scan;
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::string::FromUtf8Error;
 
 use raft_lab::text::utf16::in_utf8;
 
@@ -18,7 +25,8 @@ const MAX_LIST_BYTES: u64 = 16 * 1024 * 1024;
 
 /// Grades the links in `file`, and prints the results as a table.
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
-    print(&check::format_table(&read_list(file)?, as_csv))
+    let text = read_list(file)?;
+    print(&check::format_table(&text, as_csv))
 }
 
 /// Reads the list of students and links from `file`, or from standard input if `file` is `-`. The input may be in
@@ -27,17 +35,24 @@ fn read_list(file: &str) -> Result<String, Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let input: Box<dyn Read> =
         if file == "-" { Box::new(io::stdin()) } else { Box::new(File::open(file).map_err(usage_error)?) };
-    let mut text = Vec::new();
-    in_utf8(input).take(MAX_LIST_BYTES + 1).read_to_end(&mut text).map_err(usage_error)?;
-    if text.len() as u64 > MAX_LIST_BYTES {
+
+    // Read one byte more than the limit, to detect a longer input. `in_utf8` converts UTF-16.
+    let mut bytes = Vec::new();
+    in_utf8(input).take(MAX_LIST_BYTES + 1).read_to_end(&mut bytes).map_err(usage_error)?;
+    if bytes.len() as u64 > MAX_LIST_BYTES {
         return Err(Failure::Usage(format!("{file} is too long: the limit is {MAX_LIST_BYTES} bytes")));
     }
-    if text.trim_ascii().is_empty() {
+    if bytes.trim_ascii().is_empty() {
         return Err(Failure::Failed(format!(
             "{file} is empty; expected one line per student, with the name and the link"
         )));
     }
-    // Fall back to Latin-1, which older programs use, if the text is not valid UTF-8. Strip any byte order mark.
-    let from_latin1 = |error: FromUtf8Error| error.into_bytes().into_iter().map(char::from).collect();
-    Ok(String::from_utf8(text).unwrap_or_else(from_latin1).trim_start_matches('\u{feff}').to_string())
+
+    let text = match String::from_utf8(bytes) {
+        Ok(text) => text,
+        // Older programs write Latin-1, in which each byte is one character.
+        Err(error) => error.into_bytes().into_iter().map(char::from).collect(),
+    };
+    let byte_order_mark = '\u{feff}';
+    Ok(text.trim_start_matches(byte_order_mark).to_string())
 }

@@ -1,0 +1,206 @@
+//! Reads a list of students' names and solution links, which a teacher has copied from emails, a chat or a spreadsheet.
+//! A name is on the same line as its link, or on the line above:
+//!
+//! ```text
+//! Name,Link
+//! Ada,http://127.0.0.1:8080/#story.…
+//! Bob
+//! http://127.0.0.1:8080/#story.…
+//! ```
+//!
+//! A solution is a *story*, a script of commands. It is encoded in the link's *fragment*, the part after `#`.
+
+use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use raft_lab::play::Story;
+use raft_lab::text::checksum::crc32;
+use raft_lab::text::{cut, shorten};
+
+use super::mail;
+use super::scan::{DELIMITERS, decode_story, is_fragment_char, next_link};
+use crate::stories::link::STORY_PREFIX;
+use crate::terminal::output::print_stderr;
+
+/// The maximum number of characters shown of a name. A name is repeated for each of its links, so without a limit the
+/// output could grow with the square of the input.
+const MAX_NAME_CHARS: usize = 256;
+/// Common column headings, in lower case. "Matrikelnummer" is German for student number.
+const HEADINGS: [&str; 8] = ["link", "url", "solution", "submission", "id", "email", "timestamp", "matrikelnummer"];
+
+pub struct Submission {
+    /// The text next to the link, or on the line above it.
+    pub name: String,
+    /// `None` if the student has no link.
+    pub fragment: Option<String>,
+}
+
+struct ParsedLine {
+    name: Option<String>,
+    fragments: Vec<String>,
+}
+
+/// Returns one submission for each link, and one for each name without a link.
+pub fn find_submissions(text: &str) -> Vec<Submission> {
+    let lines = join_wrapped_stories(&mail::restore_lines(text));
+    let is_quoted_printable = mail::has_soft_breaks(text);
+
+    let mut student_lines = &lines[..];
+    if let Some(index) = find_header(&lines) {
+        print_stderr(format_args!("client: skipping the header {}, and any lines above it\n", shorten(&lines[index])));
+        student_lines = &lines[index + 1..];
+    }
+
+    let mut submissions = Vec::new();
+    // The latest name, as long as no link has been found for it.
+    let mut pending_name: Option<String> = None;
+    for line in student_lines {
+        let ParsedLine { name, fragments } = parse_line(line, is_quoted_printable);
+
+        if name.is_some() {
+            // The next student begins here, so the previous one has submitted no link.
+            if let Some(previous_name) = pending_name {
+                submissions.push(Submission { name: previous_name, fragment: None });
+            }
+            pending_name = name;
+        }
+
+        if !fragments.is_empty() {
+            let name = pending_name.take().unwrap_or_default();
+            for fragment in fragments {
+                submissions.push(Submission { name: name.clone(), fragment: Some(fragment) });
+            }
+        }
+    }
+
+    if let Some(name) = pending_name {
+        submissions.push(Submission { name, fragment: None });
+    }
+    submissions
+}
+
+/// Returns the index of the table's header line. The header must come before all links, have several cells, and contain
+/// a common column heading. The test is strict so that a student's row is never skipped as a header.
+fn find_header(lines: &[String]) -> Option<usize> {
+    lines.iter().take_while(|line| next_link(line).is_none()).position(|line| looks_like_header(line))
+}
+
+fn looks_like_header(line: &str) -> bool {
+    let cells = line.split([',', ';', '\t', '|']).map(|cell| extract_name(cell).to_lowercase());
+    let cells: Vec<String> = cells.filter(|cell| !cell.is_empty()).collect();
+    cells.len() > 1 && cells.iter().any(|cell| cell.ends_with("name") || HEADINGS.contains(&cell.as_str()))
+}
+
+/// Finds the links in a line. The name is the first text before, between or after them that is more than punctuation.
+fn parse_line(line: &str, is_quoted_printable: bool) -> ParsedLine {
+    let mut fragments = Vec::new();
+    let mut other_texts = Vec::new();
+    let mut rest = line;
+    while let Some(link) = next_link(rest) {
+        other_texts.push(link.before);
+        fragments.push(link.fragment);
+        rest = link.after;
+    }
+    other_texts.push(rest);
+
+    let mut names = other_texts.into_iter().map(|text| extract_name(&mail::decode_name(text, is_quoted_printable)));
+    let name = names.find(|name| !name.is_empty());
+    ParsedLine { name: name.map(abbreviate_name), fragments: without_repetitions(&fragments) }
+}
+
+/// An email or a chat may repeat a link, in full or truncated. Drops each fragment that equals an earlier one, or that
+/// is a prefix of a longer one.
+fn without_repetitions(fragments: &[String]) -> Vec<String> {
+    let sorted: BTreeSet<&str> = fragments.iter().map(String::as_str).collect();
+
+    let mut seen = BTreeSet::new();
+    let mut kept = Vec::new();
+    for fragment in fragments.iter().map(String::as_str) {
+        let is_new = seen.insert(fragment);
+        // If longer fragments start with this one, one of them follows it directly in sorted order.
+        let next_in_order = sorted.range::<str, _>((Excluded(fragment), Unbounded)).next();
+        let is_truncated = next_in_order.is_some_and(|next| next.starts_with(fragment));
+        if is_new && !is_truncated {
+            kept.push(fragment.to_string());
+        }
+    }
+    kept
+}
+
+/// Extracts the student's name from the text next to a link, removing email, table and HTML syntax.
+fn extract_name(text: &str) -> String {
+    // A spreadsheet may write a link as the formula `=HYPERLINK("…")`.
+    let name = remove_tags(text).replace("HYPERLINK", "");
+    let name = name.replace(|c: char| c.is_control() || "\"[]".contains(c), " ");
+    name.trim_matches(|c| DELIMITERS.contains(&c) || "+-@_&".contains(c)).to_string()
+}
+
+/// Replaces each `<…>`, such as an HTML tag or an email address, by a space. The closing `>` may be missing.
+fn remove_tags(text: &str) -> String {
+    let mut parts = text.split('<');
+    let mut result = parts.next().unwrap_or_default().to_string();
+    for part in parts {
+        result.push(' ');
+        if let Some((_tag, after_tag)) = part.split_once('>') {
+            result.push_str(after_tag);
+        }
+    }
+    result
+}
+
+/// Replaces the end of an overlong name by a checksum, so that names with the same beginning still differ.
+fn abbreviate_name(name: String) -> String {
+    let shown = cut(&name, MAX_NAME_CHARS);
+    if shown == name { name } else { format!("{shown} {:08x}", crc32(0, name.as_bytes())) }
+}
+
+/// Rejoins the links that a mail program has wrapped in the middle of their story. [`mail::restore_lines`] leaves
+/// these, because only decoding the story shows where the link ends.
+fn join_wrapped_stories(lines: &[String]) -> Vec<String> {
+    let mut joined = Vec::new();
+    let mut rest = lines;
+    while !rest.is_empty() {
+        let candidates = &rest[..rest.len().min(mail::MAX_WRAPPED_LINES)];
+        let line_count = count_lines_to_join(candidates);
+        joined.push(rest[..line_count].concat());
+        rest = &rest[line_count..];
+    }
+    joined
+}
+
+/// Returns the number of lines that the link in `lines[0]` spans, or 1 if that line does not end with a wrapped story.
+fn count_lines_to_join(lines: &[String]) -> usize {
+    if trailing_story_fragment(&lines[0]).is_none() {
+        return 1;
+    }
+
+    // A line may continue the link if the line above is long enough to be wrapped, and if it could be part of a story.
+    let may_continue = |index: usize| {
+        lines[index - 1].len() >= *mail::WRAP_WIDTHS.start() && lines[index].chars().all(is_fragment_char)
+    };
+    let all = 1 + (1..lines.len()).take_while(|index| may_continue(*index)).count();
+    if all == 1 {
+        return 1;
+    }
+
+    // The last of these lines may be the next student's name. That is likely if a link without a name follows it.
+    let all_but_last = all - 1;
+    let following_link = lines.get(all).and_then(|line| next_link(line));
+    let is_last_likely_a_name = following_link.is_some_and(|link| extract_name(link.before).is_empty());
+    let counts_to_try = if is_last_likely_a_name { [all_but_last, all] } else { [all, all_but_last] };
+
+    counts_to_try.into_iter().find(|count| ends_with_valid_story(&lines[..*count].concat())).unwrap_or(1)
+}
+
+/// Returns the fragment of the line's first link, if it encodes a story and ends the line.
+fn trailing_story_fragment(line: &str) -> Option<String> {
+    let link = next_link(line)?;
+    if link.after.is_empty() && link.fragment.starts_with(STORY_PREFIX) { Some(link.fragment) } else { None }
+}
+
+/// Returns true if the line ends with a link to a story that parses without errors.
+fn ends_with_valid_story(line: &str) -> bool {
+    let Some(fragment) = trailing_story_fragment(line) else { return false };
+    let Some(story) = decode_story(&fragment) else { return false };
+    Story::read(&story).wrong.is_none()
+}

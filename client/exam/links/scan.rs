@@ -1,0 +1,120 @@
+//! Finds a link to a student's solution in a line of text, such as `Ada: <http://127.0.0.1:8080/#story.…>`.
+//!
+//! A solution is a *story*, a script of commands. It is encoded in the link's *fragment*, the part after `#`. A mail
+//! filter may have embedded the link in a link to its own server, and escaped some characters.
+
+use crate::stories::PAGE_STORIES;
+use crate::stories::level::LEVELS;
+use crate::stories::link::{self, INVISIBLE_CHARS, STORY_PREFIX};
+
+/// Characters that may surround a link. They are part of neither the link nor the student's name.
+pub const DELIMITERS: [char; 16] =
+    [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
+/// The forms of the `#` before a fragment: plain, percent-encoded once or twice, in the mail encoding quoted-printable,
+/// and as the placeholder of the Proofpoint mail filter.
+const FRAGMENT_MARKERS: [&str; 5] = ["#", "%23", "%2523", "=23", "*"];
+/// The additional characters in a fragment of earlier versions, such as `lab+3;timer+1`.
+const LEGACY_FRAGMENT_CHARS: &str = "+;~':!*()";
+
+pub struct FoundLink<'a> {
+    /// The text before the link.
+    pub before: &'a str,
+    pub fragment: String,
+    /// The text after the link.
+    pub after: &'a str,
+}
+
+/// Finds the first link in the text.
+pub fn next_link(text: &str) -> Option<FoundLink<'_>> {
+    let fragment_start = find_fragment_start(text)?;
+    let up_to_fragment = &text[..fragment_start];
+    let (fragment, mut after) = read_fragment(&text[fragment_start..]);
+
+    let is_rewritten_by_filter = !up_to_fragment.ends_with('#') || after.starts_with(['_', '/']);
+    if is_rewritten_by_filter {
+        // Skip the parameters that the filter has appended, so that they are not read as a name.
+        after = after.trim_start_matches(|c: char| !c.is_whitespace() && !"\"<>)]".contains(c));
+    }
+
+    let link_start = find_link_start(up_to_fragment);
+    Some(FoundLink { before: &text[..link_start], fragment, after })
+}
+
+/// Returns the offset after the first of the [`FRAGMENT_MARKERS`] that is followed by an encoded story. Inside a URL,
+/// `#` and `%23` count whatever follows them.
+fn find_fragment_start(text: &str) -> Option<usize> {
+    let mut is_in_url = false;
+    for (offset, symbol) in text.match_indices([' ', ':', '#', '%', '=', '*']) {
+        let rest = &text[offset..];
+        if symbol == " " {
+            is_in_url = false;
+        } else if rest.starts_with("://") || rest.starts_with("%3A%2F%2F") {
+            is_in_url = true;
+        }
+
+        let Some(marker) = FRAGMENT_MARKERS.into_iter().find(|marker| rest.starts_with(marker)) else { continue };
+        let fragment_start = offset + marker.len();
+        let is_story = text[fragment_start..].starts_with(STORY_PREFIX);
+        let is_url_fragment = is_in_url && matches!(marker, "#" | "%23");
+        if is_story || is_url_fragment {
+            return Some(fragment_start);
+        }
+    }
+    None
+}
+
+/// Reads the fragment at the start of `text`. Returns it, and the rest of the text. Escapes are converted from
+/// quoted-printable (`=3B`) to percent-encoding (`%3B`), and invisible characters are dropped.
+fn read_fragment(text: &str) -> (String, &str) {
+    let mut fragment = String::new();
+    let mut rest = text;
+    while let Some(c) = rest.chars().next() {
+        if let Some(hex_digits) = leading_escape(rest) {
+            fragment.push('%');
+            fragment.push_str(hex_digits);
+            rest = &rest[1 + hex_digits.len()..];
+            continue;
+        }
+
+        // Some mail filters append `__` to a link. An encoded story never contains it, so the fragment ends here.
+        if rest.starts_with("__") {
+            break;
+        }
+
+        let is_legacy_char = !fragment.starts_with(STORY_PREFIX) && LEGACY_FRAGMENT_CHARS.contains(c);
+        if is_fragment_char(c) || is_legacy_char {
+            fragment.push(c);
+        } else if !INVISIBLE_CHARS.contains(&c) {
+            break;
+        }
+        rest = &rest[c.len_utf8()..];
+    }
+    (fragment, rest)
+}
+
+/// If the text starts with an escape such as `%3B` or `=3B`, returns its two hexadecimal digits.
+fn leading_escape(text: &str) -> Option<&str> {
+    let digits = text.strip_prefix(['%', '='])?.get(..2)?;
+    if digits.bytes().all(|byte| byte.is_ascii_hexdigit()) { Some(digits) } else { None }
+}
+
+/// Returns the offset at which the link starts: at the first `http` or `file:`, or else after the last delimiter.
+fn find_link_start(up_to_fragment: &str) -> usize {
+    let scheme_offsets = ["http", "file:"].into_iter().filter_map(|scheme| up_to_fragment.find(scheme));
+    if let Some(offset) = scheme_offsets.min() {
+        return offset;
+    }
+
+    let last_word = up_to_fragment.rsplit(DELIMITERS).next().unwrap_or_default();
+    up_to_fragment.len() - last_word.len()
+}
+
+/// Returns true if this character can occur in an encoded story. See also [`LEGACY_FRAGMENT_CHARS`].
+pub fn is_fragment_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "._-".contains(c)
+}
+
+/// Returns the story that the fragment encodes, or the built-in story that it names.
+pub fn decode_story(fragment: &str) -> Option<String> {
+    link::decode_fragment(fragment, &[PAGE_STORIES, LEVELS])
+}
