@@ -1,5 +1,7 @@
 //! `client play FILE.py`: runs a student's file as three nodes in virtual time. The nodes are controlled by a *story*,
-//! a script of commands such as `crash 1`.
+//! a script of commands such as `crash 1`. Virtual time is a simulated clock, which only the story advances.
+//!
+//! A link to the web UI can contain a whole story, encoded in its *fragment*, the part after `#`.
 
 use std::fs::File;
 use std::io;
@@ -16,11 +18,16 @@ use crate::terminal::container;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print, print_report};
 
+/// The name of the built-in story that the web UI opens if the user gives none.
+const DEFAULT_STORY: &str = "start";
+
 /// Runs the command. `story_args` holds the positional arguments after the file name. If the only argument is `-`, this
 /// plays a story from standard input and prints the result. Otherwise, it serves the web UI.
 pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
-    let path = path::absolute(file).and_then(|path| File::open(&path).map(|_| path)).map_err(usage_error)?;
+    let path = path::absolute(file).map_err(usage_error)?;
+    File::open(&path).map_err(usage_error)?;
+
     if arguments.has("--csv") {
         return Err(Failure::Usage("--csv cannot be used with a Python file".to_string()));
     }
@@ -30,17 +37,19 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
         ));
     }
     let python = Python::require("play FILE.py")?;
-    let new_player = || StudentPlayer::new(&python, path);
-    let fragment = match story_args {
-        ["-"] => {
-            let (story, mut player) = (stories::load_story(io::stdin().lock(), "standard input")?, new_player()?);
-            return if arguments.has("--json") {
-                print(&player.play(&story).to_string())
-            } else {
-                play_and_print(player, &story)
-            };
+
+    if story_args == ["-"] {
+        let story = stories::load_story(io::stdin().lock(), "standard input")?;
+        let mut player = StudentPlayer::new(&python, path)?;
+        if arguments.has("--json") {
+            let json = player.play(&story);
+            return print(&json.to_string());
         }
-        [] => "start".to_string(),
+        return play_and_print(player, &story);
+    }
+
+    let fragment = match story_args {
+        [] => DEFAULT_STORY.to_string(),
         [story] => story_fragment(story)?,
         [_, extra, ..] => {
             return Err(Failure::Usage(format!(
@@ -48,7 +57,9 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
             )));
         }
     };
-    let (player, version) = (new_player()?, &python.version);
+    let player = StudentPlayer::new(&python, path)?;
+
+    let version = &python.version;
     print(&format!(
         "Python {version} runs {file} unchanged, as three nodes, with your permissions. Time is paused until you \
          act\n"
@@ -60,26 +71,32 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
 /// a link. A link is either a full URL or only its fragment.
 fn story_fragment(story: &str) -> Result<String, Failure> {
     let fragment = story.split_once('#').map_or(story, |(_, fragment)| fragment);
-    // The fragment of a link starts with `story.`, but so does the file name `story.txt`. To tell them apart, also
-    // require an encoded line break (`..`) or the command `lab`, with which every story starts.
-    let is_encoded = fragment
-        .strip_prefix(link::STORY_PREFIX)
-        .is_some_and(|encoded| encoded.contains("..") || encoded.starts_with("lab"));
-    let is_link = (is_encoded || story.contains('#')) && !Path::new(story).is_file();
-    if is_link || STUDENT_STORIES.iter().any(|builtin| builtin.name == story) {
-        return match link::decode_fragment(fragment, &[STUDENT_STORIES]) {
-            Some(_) => Ok(fragment.to_string()),
-            None => Err(Failure::Usage("this link is damaged. Copy the whole link again".to_string())),
-        };
+    let is_link = (is_encoded_story(fragment) || story.contains('#')) && !Path::new(story).is_file();
+    let is_builtin = STUDENT_STORIES.iter().any(|builtin| builtin.name == story);
+
+    if is_link || is_builtin {
+        if link::decode_fragment(fragment, &[STUDENT_STORIES]).is_none() {
+            return Err(Failure::Usage("this link is damaged. Copy the whole link again".to_string()));
+        }
+        return Ok(fragment.to_string());
     }
+
     let file = File::open(story).map_err(|error| {
         let names = STUDENT_STORIES.iter().map(|builtin| builtin.name).collect::<Vec<_>>().join(", ");
         let reason = container::explain_file_error(&error);
         Failure::Usage(format!(
             "{story} is not a built-in story ({names}) or a link, and cannot be read as a file: {reason}"
         ))
-    });
-    Ok(link::encode_fragment(&stories::load_story(file?, story)?))
+    })?;
+    let text = stories::load_story(file, story)?;
+    Ok(link::encode_fragment(&text))
+}
+
+/// An encoded story starts with `story.`, but so does the file name `story.txt`. To tell them apart, this also requires
+/// an encoded line break (`..`) or the command `lab`, with which every story starts.
+fn is_encoded_story(fragment: &str) -> bool {
+    let Some(encoded) = fragment.strip_prefix(link::STORY_PREFIX) else { return false };
+    encoded.contains("..") || encoded.starts_with("lab")
 }
 
 /// Plays the story. Prints its events, the messages that are still in flight, and any rule violations. Returns an error
@@ -89,12 +106,20 @@ fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure>
         return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));
     }
     player.run_story(story);
-    player.results.trace.iter().try_for_each(|(_, line)| print_report(&format!("{}\n", line.text())))?;
-    player.in_flight_lines().try_for_each(|message| print_report(&format!("under way  {message}\n")))?;
+
+    for (_, line) in &player.results.trace {
+        print_report(&format!("{}\n", line.text()))?;
+    }
+    for message in player.in_flight_lines() {
+        print_report(&format!("under way  {message}\n"))?;
+    }
     for (Violation { message, rule, .. }, _) in player.results.violations() {
         print_report(&format!("✗ {message}\n  {rule}\n"))?;
     }
-    let claim_errors = player.results.failed_claims.iter().map(|(_, error)| error);
-    let errors: Vec<String> = claim_errors.chain(&player.results.error).cloned().collect();
+
+    let mut errors: Vec<String> = player.results.failed_claims.iter().map(|(_, error)| error.clone()).collect();
+    if let Some(error) = &player.results.error {
+        errors.push(error.clone());
+    }
     if errors.is_empty() { Ok(()) } else { Err(Failure::Failed(errors.join("\n"))) }
 }

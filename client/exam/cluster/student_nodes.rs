@@ -1,5 +1,8 @@
 //! Implements the actions of the web page for a cluster that runs a student's Python file: append a log entry, inject a
 //! fault, and force a split vote.
+//!
+//! The nodes are Python processes. Their calls pass through [`Network`], which records them in a [`History`], and
+//! applies the faults that are set there, such as a cut link.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
@@ -44,26 +47,40 @@ impl StudentNodes {
     /// timeout, so they start an election simultaneously, before any other node does.
     pub fn start(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let mut processes = self.processes();
-        nodes.iter().for_each(|node| processes.stop(*node));
+        for node in nodes {
+            processes.stop(*node);
+        }
         processes.start(nodes, candidates)
+    }
+
+    /// Applies the faults in order, and stops at the first one that is rejected.
+    fn apply_faults(&self, node: NodeId, faults: &[Fault]) -> Result<(), NoAnswer> {
+        for fault in faults {
+            self.apply_fault(node, fault)?;
+        }
+        Ok(())
     }
 
     fn apply_fault(&self, node: NodeId, fault: &Fault) -> Result<(), NoAnswer> {
         match fault {
             Fault::Cut { way, peers } => {
-                let link_faults = &mut self.record_fault(node, fault).link_faults;
-                link_faults.extend(
-                    peers.iter().filter(|_| *way != CutDirection::From).map(|peer| ((node, *peer), LinkFault::Cut)),
-                );
-                link_faults.extend(
-                    peers.iter().filter(|_| *way != CutDirection::To).map(|peer| ((*peer, node), LinkFault::Cut)),
-                );
+                let mut history = self.record_fault(node, fault);
+                for peer in peers {
+                    if matches!(way, CutDirection::To | CutDirection::Both) {
+                        history.link_faults.insert((node, *peer), LinkFault::Cut);
+                    }
+                    if matches!(way, CutDirection::From | CutDirection::Both) {
+                        history.link_faults.insert((*peer, node), LinkFault::Cut);
+                    }
+                }
             }
             Fault::Delay { peer, by } => {
-                _ = self.record_fault(node, fault).link_faults.insert((node, *peer), LinkFault::Delay(*by))
+                let mut history = self.record_fault(node, fault);
+                history.link_faults.insert((node, *peer), LinkFault::Delay(*by));
             }
             Fault::Heal => {
-                self.record_fault(node, fault).link_faults.retain(|(from, to), _| *from != node && *to != node)
+                let mut history = self.record_fault(node, fault);
+                history.link_faults.retain(|(from, to), _| *from != node && *to != node);
             }
             Fault::Crash { back_after: None } => {
                 drop(self.record_fault(node, fault));
@@ -91,40 +108,50 @@ impl StudentNodes {
         history.record_disruption(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
         history
     }
+
+    /// Returns the first node whose `is_leader()` returns True. If there is none, retries until [`APPEND_TIMEOUT`].
+    fn wait_for_leader(&self) -> Option<NodeId> {
+        let started_at = Instant::now();
+        while started_at.elapsed() < APPEND_TIMEOUT {
+            for node in ALL_NODES {
+                if !self.network.is_serving(node) {
+                    continue;
+                }
+                let call = self.network.call_node(node, "is_leader", Vec::new(), IS_LEADER_TIMEOUT);
+                if call.returned_truthy() {
+                    return Some(node);
+                }
+            }
+            thread::sleep(LEADER_POLL_INTERVAL);
+        }
+        None
+    }
 }
 
 impl NodeControl for StudentNodes {
     /// Finds the leader and asks it to append `text`, as the client in the course assignment does. On success, returns
     /// `None`, because a student's node reports no entry ID.
     fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, WriteError> {
-        let call_node = |node, method, params, timeout| self.network.call_node(node, method, params, timeout);
-        let is_leader = |node: &NodeId| {
-            self.network.is_serving(*node)
-                && call_node(*node, "is_leader", Vec::new(), IS_LEADER_TIMEOUT).returned_truthy()
+        let Some(leader) = self.wait_for_leader() else {
+            let failure = Failure::Failed("no node reports that it is the leader".to_string());
+            return Err(WriteError { failure, may_be_committed: false });
         };
-        let started_at = Instant::now();
-        while started_at.elapsed() < APPEND_TIMEOUT {
-            if let Some(leader) = ALL_NODES.into_iter().find(is_leader) {
-                let call =
-                    call_node(leader, "leader_receive_log", vec![Value::Text(text.to_string())], APPEND_CALL_TIMEOUT);
-                let reason = || format!("{leader} says {}", call.response_text());
-                // Wait for a page update, so that the page shows the calls of this append before it shows the result.
-                thread::sleep(2 * PAGE_UPDATE_INTERVAL);
-                return if call.returned_truthy() {
-                    Ok(None)
-                } else {
-                    Err(WriteError { failure: Failure::Failed(reason()), may_be_committed: true })
-                };
-            }
-            thread::sleep(LEADER_POLL_INTERVAL);
+
+        let params = vec![Value::Text(text.to_string())];
+        let call = self.network.call_node(leader, "leader_receive_log", params, APPEND_CALL_TIMEOUT);
+
+        // Wait for a page update, so that the page shows the calls of this append before it shows the result.
+        thread::sleep(2 * PAGE_UPDATE_INTERVAL);
+
+        if !call.returned_truthy() {
+            let failure = Failure::Failed(format!("{leader} says {}", call.response_text()));
+            return Err(WriteError { failure, may_be_committed: true });
         }
-        let failure = Failure::Failed("no node reports that it is the leader".to_string());
-        Err(WriteError { failure, may_be_committed: false })
+        Ok(None)
     }
 
     fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
-        let apply_all = |node, faults: &[Fault]| faults.iter().try_for_each(|fault| self.apply_fault(node, fault));
-        faults.iter().map(|(node, faults)| (*node, apply_all(*node, faults))).collect()
+        faults.iter().map(|(node, node_faults)| (*node, self.apply_faults(*node, node_faults))).collect()
     }
 
     /// Makes node_1 and node_3 candidates at the same time. To do so, it restarts all nodes, and gives node_1 and
