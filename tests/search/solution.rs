@@ -2,7 +2,7 @@
 //! example, `Move::Timer(NodeId(1))` becomes `timer 1`.
 //!
 //! The search's model of the cluster and the `VirtualCluster` that plays stories keep different lists of messages in
-//! flight. Both are therefore advanced side by side, to find the position of each delivered message in the story.
+//! flight. Both are therefore advanced side by side, to find the position of each delivered message on its link.
 
 use std::sync::Arc;
 
@@ -15,25 +15,27 @@ use crate::types::NodeId;
 /// `cluster` and `state` both describe the cluster before the first move of `path`.
 pub fn moves_to_commands(
     mut cluster: VirtualCluster,
-    mut state: SearchState,
+    state: SearchState,
     path: &[Move],
     problem: &Problem,
 ) -> Result<Vec<String>, String> {
     let members = cluster.members();
-    let deliveries = delivered_messages(state.clone(), path, problem);
+    let models = models_before_moves(state, path, problem);
 
     let mut lines = Vec::new();
     for (move_index, &next_move) in path.iter().enumerate() {
+        let model = &models[move_index];
         let commands = match next_move {
             Move::Timer(id) => vec![format!("timer {}", id.0)],
             Move::Append(id) => vec![format!("append {0} \"SET {0}\"", id.0)],
             Move::Read(id) => vec![format!("read {}", id.0)],
             Move::Crash { id, undetected: false } => vec![format!("crash {}", id.0)],
-            Move::Crash { id, undetected: true } => undetected_crash_commands(&state.cluster, id),
-            Move::Restart(id) => restart_commands(&state.cluster, id),
+            Move::Crash { id, undetected: true } => undetected_crash_commands(model, id),
+            Move::Restart(id) => restart_commands(model, id),
             Move::Deliver(index) => {
-                let envelope = &state.cluster.in_flight[index];
-                let commands = deliver_commands(&cluster, envelope, &deliveries[move_index + 1..]);
+                let envelope = &model.in_flight[index];
+                let later_deliveries = delivered_messages(&path[move_index + 1..], &models[move_index + 1..]);
+                let commands = deliver_commands(&cluster, envelope, &later_deliveries);
                 commands.ok_or_else(|| format!("after {lines:?}, {envelope:?} is not in flight"))?
             }
         };
@@ -42,22 +44,29 @@ pub fn moves_to_commands(
             cluster.execute_instruction(&Instruction::read(&line, members, &[])?)?;
             lines.push(line);
         }
-        state.replay(next_move, problem);
     }
     Ok(lines)
 }
 
-/// Returns, for each move, the message that it delivers, if any.
-fn delivered_messages(mut state: SearchState, path: &[Move], problem: &Problem) -> Vec<Option<Arc<Envelope>>> {
-    let mut deliveries = Vec::new();
+/// Returns the model's state before each move. A message that is in flight in several of them is the same `Arc`.
+fn models_before_moves(mut state: SearchState, path: &[Move], problem: &Problem) -> Vec<ClusterState> {
+    let mut models = Vec::new();
     for &next_move in path {
-        match next_move {
-            Move::Deliver(index) => deliveries.push(Some(state.cluster.in_flight[index].clone())),
-            _ => deliveries.push(None),
-        }
+        models.push(state.cluster.clone());
         state.replay(next_move, problem);
     }
-    deliveries
+    models
+}
+
+/// Returns the messages that the moves deliver. `models` has the state before each move.
+fn delivered_messages(path: &[Move], models: &[ClusterState]) -> Vec<Arc<Envelope>> {
+    let mut messages = Vec::new();
+    for (next_move, model) in path.iter().zip(models) {
+        if let Move::Deliver(index) = next_move {
+            messages.push(model.in_flight[*index].clone());
+        }
+    }
+    messages
 }
 
 /// Cuts the links from the leaders before the crash, so that they do not detect it.
@@ -89,7 +98,7 @@ fn format_links(senders: &[NodeId], receiver: NodeId) -> String {
 fn deliver_commands(
     cluster: &VirtualCluster,
     envelope: &Arc<Envelope>,
-    later_deliveries: &[Option<Arc<Envelope>>],
+    later_deliveries: &[Arc<Envelope>],
 ) -> Option<Vec<String>> {
     let mut on_link = ClusterState::from_cluster(cluster).in_flight;
     on_link.retain(|other| other.link == envelope.link);
@@ -101,12 +110,40 @@ fn deliver_commands(
     let numbered_address = format!("{link}.{}", position + 1);
     let address = if on_link.len() == 1 { &link } else { &numbered_address };
 
-    let is_delivered_again = later_deliveries.iter().flatten().any(|later| Arc::ptr_eq(later, envelope));
+    let is_delivered_again = later_deliveries.iter().any(|later| Arc::ptr_eq(later, envelope));
     if is_delivered_again {
         // After `duplicate`, the link has several messages, so the address needs a number. The copy is queued last, so
         // the original keeps its position.
         Some(vec![format!("duplicate {address}"), format!("deliver {numbered_address}")])
     } else {
         Some(vec![format!("deliver {address}")])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::play::Story;
+    use crate::play::search::goal::SearchGoal;
+    use crate::play::search::hashing::Permutation;
+    use crate::play::search::history::History;
+    use crate::play::search::search_state::Bounds;
+
+    #[test]
+    fn message_that_is_delivered_twice_is_duplicated_first() {
+        let mut cluster = VirtualCluster::default();
+        for line in Story::read("lab 3 pre-vote=off").lines {
+            cluster.execute_instruction(&line.says).unwrap();
+        }
+        let state = SearchState::new(ClusterState::from_cluster(&cluster), History::default());
+        let disks: Vec<u64> = cluster.nodes.values().map(|node| node.config.disk.0).collect();
+        let permutations = Permutation::all(&disks);
+        let problem = Problem { bounds: Bounds::default(), goal: SearchGoal::AnyViolation, permutations };
+
+        // Message 0 is the RequestVote from node 1 to node 2.
+        let path = [Move::Timer(NodeId(1)), Move::Deliver(0), Move::Deliver(0)];
+        let commands = moves_to_commands(cluster, state, &path, &problem).unwrap();
+
+        assert_eq!(commands, ["timer 1", "duplicate 1->2", "deliver 1->2.1", "deliver 1->2"]);
     }
 }
