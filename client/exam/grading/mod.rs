@@ -12,7 +12,7 @@
 //! - `problem` finds the first step of the protocol that is missing or broken.
 //! - `story` shortens the story of a failed check.
 //! - `result` defines the result of a check, and `report` formats the results as text.
-//! - `grade_table` formats them as CSV (`--csv`), and `pages` saves an HTML page for each failed check (`--save`).
+//! - `grade_table` formats them as CSV (`--csv`), and `pages` saves the stories as HTML pages (`--save`).
 
 mod checks;
 mod directory;

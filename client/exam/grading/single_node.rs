@@ -29,7 +29,6 @@ const SECS_BEFORE_ROUND: f64 = 0.03;
 const MAX_TIMER_COMMANDS: usize = 5;
 /// The number of times that [`append_until_sent`] offers the entry.
 const MAX_APPENDS: usize = 3;
-/// The reason for an inconclusive result.
 const NO_STRING_SENT: &str = "the check needs a leader that sends strings";
 
 // The rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
@@ -338,7 +337,7 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
         return unless_custom_vote_reply(&mut trial, result);
     }
 
-    // The stubs cannot answer a heartbeat that differs from the assignment's.
+    // The stubs only answer True or False, which may not be what a custom heartbeat expects.
     let first_heartbeat = trial.calls_since(0.0, RecordedCall::is_heartbeat)[0];
     if first_heartbeat.is_custom() {
         return first_heartbeat.inconclusive_as_custom_call();

@@ -1,6 +1,7 @@
 //! Checks that a student's nodes start, and diagnoses common reasons why they do not.
 //!
 //! A node is *serving* once it answers `is_leader()`, which the exam calls on each node periodically.
+//! [`NodeState::Serving`] means less: only that the node's port is open.
 //!
 //! A check controls the nodes through a [`Trial`]. A failure includes a script that reproduces it. In a script, `lab 3`
 //! starts three nodes, and `see leader` asserts that there is a leader.

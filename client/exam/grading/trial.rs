@@ -338,7 +338,7 @@ impl Trial<'_> {
     /// Waits until the leader is between two rounds of heartbeats. Checks call this before each append and each stop,
     /// so that a race with a heartbeat fails only `mid-round`, the check for that race.
     pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
-        // Look ten times per interval, and give up after five intervals.
+        // Look at least ten times per heartbeat interval, for at most 10 s.
         for _ in 0..50 {
             if self.is_between_heartbeats() {
                 break;

@@ -154,8 +154,8 @@ fn abbreviate_name(name: String) -> String {
     if shown == name { name } else { format!("{shown} {:08x}", crc32(0, name.as_bytes())) }
 }
 
-/// Rejoins the links that a mail program has wrapped in the middle of their story. [`mail::restore_lines`] leaves
-/// these, because only decoding the story shows where the link ends.
+/// Rejoins the direct links that a mail program has wrapped in the middle of their story, without soft breaks.
+/// [`mail::restore_lines`] leaves these, because only decoding the story shows where the link ends.
 fn join_wrapped_stories(lines: &[String]) -> Vec<String> {
     let mut joined = Vec::new();
     let mut rest = lines;

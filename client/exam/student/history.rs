@@ -117,7 +117,7 @@ pub struct History {
     // The calls and other events.
     /// The calls, sorted by start time. A long run in real time discards the oldest ones.
     pub calls: Vec<RecordedCall>,
-    /// The total size of the calls between nodes since old calls were last discarded.
+    /// The total size of the requests between nodes since old calls were last discarded.
     pub call_bytes: usize,
     /// The events with their times, in order. [`PageWriter`](super::page_writer::PageWriter) drains them.
     pub events: Vec<(f64, RunEvent)>,

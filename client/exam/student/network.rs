@@ -4,8 +4,8 @@
 //! the callee's name in the *directory service*. The directory service returns the port of the *relay*, a proxy that
 //! forwards and records the calls. As in Docker, the name of a stopped node does not resolve.
 //!
-//! Each process also keeps one connection to the directory service open, its *control connection*. That connection
-//! tells the process when to start and when to exit, and it closes when the process has exited.
+//! Each node also keeps one connection to the directory service open, its *control connection*. That connection tells
+//! the node when to start and when to exit, and it closes when the node has exited.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -33,7 +33,8 @@ const SPLIT_VOTE_MAX_WAIT: f64 = 0.7;
 /// The latency added to each vote request in a forced split vote. It is longer than the gap between the two candidates'
 /// timers, and shorter than any call timeout that students use.
 const SPLIT_VOTE_DELAY: Duration = Duration::from_millis(80);
-/// When the recorded calls exceed this size, the older half is discarded.
+/// Each time the nodes have sent this many more bytes of requests, the older half of the recorded calls is discarded.
+/// About twice this size may therefore be stored. Responses are not counted.
 const MAX_RECORDED_BYTES: usize = 16 * 1024 * 1024;
 /// Further exceptions are dropped once the queue of events for the web page reaches this length. A node may print
 /// exceptions in a tight loop.
@@ -198,7 +199,8 @@ impl Network {
         actual_port.to_string()
     }
 
-    /// Records that the node listens on `actual_port` in place of [`LAB_PORT`]. `scope` is `all` or `own`.
+    /// Records that the node has opened [`LAB_PORT`]. If `scope` is `all`, other nodes can reach it on `actual_port`.
+    /// If it is `own`, this socket listens only on localhost.
     fn record_serving(&self, node: NodeId, actual_port: u16, scope: &str) {
         let mut history = self.history();
         let Some(state) = history.nodes.get_mut(&node) else { return };

@@ -1,6 +1,7 @@
 //! Reads the output of a student's Python nodes line by line. This module is for nodes that run in real time.
 //!
-//! Each line goes to a callback. If a line ends a Python traceback, its exception is also recorded in the history.
+//! Each line goes to a callback, except for stack frames in library code. If a line ends a Python traceback, its
+//! exception is also recorded in the history.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};

@@ -41,6 +41,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// A seed for Python's `random` that makes a node's first election timeout short.
 const SHORT_TIMEOUT_SEED: &str = "31";
+/// Sent in place of a seed. The process runs the student's file without seeding `random`.
 const NO_SEED: &str = "-";
 /// The environment variable that disables HTTP proxies. Without it, `urllib` on macOS would use the system's proxies,
 /// and the proxy lookup could crash a forked process.

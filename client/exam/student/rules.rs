@@ -9,7 +9,7 @@
 //! - `leader_receive_log(ENTRY)`, from the client to the leader. This call is an *append*.
 //! - `is_leader()`, with which the nodes are polled.
 //!
-//! Each `check_…` method looks for one kind of violation, except for those that combine them for a whole run.
+//! Each `check_…` method looks for one kind of violation, or combines such methods for an append or a whole run.
 
 use std::collections::BTreeSet;
 
@@ -229,7 +229,7 @@ impl History {
             (leadership_call.ended_at?, "this must be False")
         };
 
-        // It is no violation if another node has granted any earlier request.
+        // Give up if any request was granted, even in an earlier election: the node may lead because of that vote.
         let requests: Vec<_> =
             calls.filter(|call| is_sent_to_peer(call) && call.is_vote_request() && call.at < leader_since).collect();
         if requests.iter().any(|call| call.returned_truthy()) {

@@ -136,5 +136,4 @@ def file_has(path: str, data: bytes) -> bool:
         return False
 
 
-# The controller's message `has` calls `answer`.
 control.acts['has'] = answer

@@ -186,7 +186,7 @@ impl ControlConnection {
     }
 }
 
-/// Parses the words of a message. `data` is its payload.
+/// `data` is the message's payload.
 fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
     let parse_node = |word: &str| word.parse().ok().map(NodeId);
     let parse_endpoint = |word: &str| word.parse().ok().map(Endpoint::from_number);

@@ -1,7 +1,6 @@
 //! Starts and stops the processes of a student's virtual-time nodes.
 //!
-//! Each node has its own clock, which advances only when the node is told to run. A node starts as one *main process*,
-//! which may fork children.
+//! A node starts as one *main process*, which may fork children.
 
 use std::{fs, io};
 

@@ -1,8 +1,8 @@
 //! Runs the processes of a student's virtual-time nodes, and handles what they report.
 //!
-//! Each node has its own clock, which advances only when the node is told to run. A process is *idle* when all its
-//! threads are blocked. In one *turn*, one process gets the messages that are queued in its *inbox*, and runs until it
-//! is idle. `rounds.rs` uses these functions to advance the time of the whole cluster.
+//! Each node has its own clock. A process is *idle* when all its threads are blocked. In one *turn*, one process gets
+//! the messages that are queued in its *inbox*, and runs until it is idle. `rounds.rs` uses these functions to advance
+//! the time of the whole cluster.
 
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
@@ -209,7 +209,7 @@ impl World {
                     process.send_line("ok");
                 }
                 ProcessMessage::ReapChild(child_pid) => {
-                    // As with `waitpid`, the reply is 0 if no such child has exited.
+                    // The reply is 0 if no such child has exited.
                     let reaped_pid = self.reap_child(id, child_pid).unwrap_or(0);
                     process.send_line(&reaped_pid.to_string());
                 }
