@@ -113,11 +113,12 @@ fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure>
     for message in player.in_flight_lines() {
         print_report(&format!("under way  {message}\n"))?;
     }
-    for (Violation { message, rule, .. }, _) in player.results.violations() {
+    for reported in player.results.violations() {
+        let Violation { message, rule, .. } = &reported.violation;
         print_report(&format!("✗ {message}\n  {rule}\n"))?;
     }
 
-    let mut errors: Vec<String> = player.results.failed_claims.iter().map(|(_, error)| error.clone()).collect();
+    let mut errors: Vec<String> = player.results.failed_claims.iter().map(|claim| claim.message.clone()).collect();
     if let Some(error) = &player.results.error {
         errors.push(error.clone());
     }

@@ -7,7 +7,6 @@
 //! ```
 
 use super::checks::{Check, CheckOutcome, Grade};
-use super::problem::explain;
 use super::report::{count_graded_checks, escape_file_name};
 use crate::exam::csv;
 
@@ -51,7 +50,7 @@ fn format_findings(outcomes: &[CheckOutcome]) -> String {
         if let Err(error) = &outcome.result
             && outcome.grade() != Grade::Note
         {
-            findings.push(format!("{name}: {}", explain(error.finding())));
+            findings.push(format!("{name}: {}", error.explanation().to_line()));
         }
         if let Some(warning) = &outcome.warning {
             findings.push(format!("{name}: {warning}"));

@@ -74,7 +74,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
 /// Nothing else happens, so any line that it prints must be about one of these two events.
 fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckError> {
     let term = 5;
-    let candidate = 2;
+    let candidate = NodeId(2);
     let incoming_request = trial.request_vote(STUDENT_NODE, term, candidate)?;
     trial.sleep(PRINT_DELAY)?;
     trial.wait_during_election(|trial| !trial.calls_since(0.0, RecordedCall::is_vote_request).is_empty())?;

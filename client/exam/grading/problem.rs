@@ -15,7 +15,7 @@
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
-use crate::exam::student::history::{Caller, History, NodeState, RecordedCall};
+use crate::exam::student::history::{Caller, History, NodeState, RecordedCall, RecordedException, UnknownHostLookup};
 use crate::exam::student::rules::{EvidenceLine, RULE_REPLICATE, RULE_RETURN_VALUE};
 use crate::exam::student::traceback::{PrintedException, is_network_error};
 use crate::exam::student::world::World;
@@ -114,18 +114,30 @@ impl Problem {
         Some(Problem { rule, text, detail, evidence: vec![call.evidence_line("")], node: Some(call.to) })
     }
 
-    /// Returns the rule and the detail. They identify the problem across checks, in which it may affect different nodes
-    /// at different times.
-    pub fn cause(&self) -> (&'static str, &str) {
-        (self.rule, &self.detail)
+    pub fn cause(&self) -> Cause<'_> {
+        Cause { rule: self.rule, detail: &self.detail }
     }
 }
 
-/// Formats what a check has observed, and the problem behind it, as one line.
-pub fn explain((observation, problem): (&str, Option<&Problem>)) -> String {
-    match problem {
-        Some(problem) => format!("{observation}; first problem: {}", problem.text),
-        None => observation.to_string(),
+/// Identifies a [`Problem`] across checks, in which it may affect different nodes at different times.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Cause<'a> {
+    pub rule: &'static str,
+    pub detail: &'a str,
+}
+
+/// What a check has observed, and the problem behind it.
+pub struct Explanation<'a> {
+    pub observation: &'a str,
+    pub problem: Option<&'a Problem>,
+}
+
+impl Explanation<'_> {
+    pub fn to_line(&self) -> String {
+        match self.problem {
+            Some(problem) => format!("{}; first problem: {}", self.observation, problem.text),
+            None => self.observation.to_string(),
+        }
     }
 }
 
@@ -487,7 +499,7 @@ impl Run<'_> {
 
     fn describe_wrong_address(&self) -> Option<String> {
         let history = self.history;
-        if let Some((at, node, host)) = &history.unknown_host {
+        if let Some(UnknownHostLookup { at, node, host }) = &history.unknown_host {
             // An unknown host is harmless if the node has stopped, or if it reaches the others too. For example, a loop
             // over `range(4)` calls node_0, and then the real nodes.
             let is_serving = matches!(history.nodes.get(node), Some(NodeState::Serving(_)));
@@ -512,13 +524,13 @@ impl Run<'_> {
     fn with_exception(&self, node: Option<NodeId>, mut problem: Problem) -> Problem {
         problem.node = node;
 
-        let exceptions = self.history.exceptions.iter().filter(|(at, raising_node, _)| match node {
-            Some(node) => node == *raising_node && self.has_started_by(node, *at),
-            None => self.has_run_since(*raising_node, *at),
+        let exceptions = self.history.exceptions.iter().filter(|recorded| match node {
+            Some(node) => node == recorded.node && self.has_started_by(node, recorded.at),
+            None => self.has_run_since(recorded.node, recorded.at),
         });
         // Of equally serious exceptions, `max_by_key` returns the latest.
-        let most_serious = exceptions.max_by_key(|(_, _, exception)| Severity::of(exception));
-        let Some((at, raising_node, exception)) = most_serious else { return problem };
+        let most_serious = exceptions.max_by_key(|recorded| Severity::of(&recorded.exception));
+        let Some(RecordedException { at, node: raising_node, exception }) = most_serious else { return problem };
         if Severity::of(exception) == Severity::CaughtNetworkError {
             // A correct node may print the network errors that it catches.
             return problem;

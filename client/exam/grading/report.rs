@@ -11,6 +11,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use super::checks::{CheckGroup, CheckOutcome, Grade};
+use super::problem::Explanation;
 use super::result::{CheckError, CheckFailure};
 use crate::exam::student::rules::EvidenceLine;
 use crate::stories::link;
@@ -62,11 +63,11 @@ fn format_table(outcomes: &[CheckOutcome]) -> String {
             last_heading = heading;
         }
 
-        let (message, problem) = match &outcome.result {
-            Ok(message) => (message.as_str(), None),
-            Err(error) => error.finding(),
+        let Explanation { observation, problem } = match &outcome.result {
+            Ok(message) => Explanation { observation: message, problem: None },
+            Err(error) => error.explanation(),
         };
-        let _ = writeln!(text, "  {:<4}  {:<15} {message}", outcome.grade(), outcome.check.name);
+        let _ = writeln!(text, "  {:<4}  {:<15} {observation}", outcome.grade(), outcome.check.name);
 
         // Name each problem once, below the first row that has it.
         if let Some(problem) = problem

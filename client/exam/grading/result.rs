@@ -5,7 +5,7 @@
 //! leader was elected. A failure has *evidence*, the recorded calls and output lines that show it. A check that did not
 //! pass may also have a [`Problem`], the first step of the protocol that is missing or broken.
 
-use super::problem::Problem;
+use super::problem::{Cause, Explanation, Problem};
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::StoryError;
@@ -44,11 +44,12 @@ pub struct CheckFailure {
 }
 
 impl CheckError {
-    /// Returns what the check has observed, and the problem behind it.
-    pub fn finding(&self) -> (&str, Option<&Problem>) {
+    pub fn explanation(&self) -> Explanation<'_> {
         match self {
-            CheckError::Fail(failure) => (&failure.message, failure.problem.as_ref()),
-            CheckError::Inconclusive(reason, problem) => (reason, problem.as_deref()),
+            CheckError::Fail(failure) => failure.explanation(),
+            CheckError::Inconclusive(reason, problem) => {
+                Explanation { observation: reason, problem: problem.as_deref() }
+            }
         }
     }
 
@@ -78,11 +79,15 @@ impl CheckError {
 }
 
 impl CheckFailure {
-    /// Returns a key that is equal for failures that need the same explanation. See [`Problem::cause`].
-    pub fn cause(&self) -> (&'static str, &str) {
+    pub fn explanation(&self) -> Explanation<'_> {
+        Explanation { observation: &self.message, problem: self.problem.as_ref() }
+    }
+
+    /// Returns a key that is equal for failures that the report describes together.
+    pub fn cause(&self) -> Cause<'_> {
         match &self.problem {
             Some(problem) => problem.cause(),
-            None => (self.rule, ""),
+            None => Cause { rule: self.rule, detail: "" },
         }
     }
 }

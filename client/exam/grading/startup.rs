@@ -114,7 +114,7 @@ fn explain_why_not_serving(trial: &mut Trial, node: NodeId) -> Result<(), CheckE
     };
 
     // If the node has printed an exception, leave the evidence to `Trial::fail`, which shows exceptions.
-    let exception = trial.find_last_exception(|source| source == node).map(|(_, _, exception)| plain(&exception.text));
+    let exception = trial.find_last_exception(|source| source == node).map(|last| plain(&last.exception.text));
     let mut evidence = Vec::new();
     if exception.is_none() {
         evidence.extend(last_call.map(|call| call.evidence_line("")));

@@ -17,7 +17,7 @@ use std::time::Instant;
 
 use raft_lab::types::NodeId;
 
-use super::problem::{Problem, explain};
+use super::problem::Problem;
 use super::result::CheckFailure;
 use crate::exam::student::history::LineRef;
 use crate::exam::student::page_writer::{PageWriter, verdict_json};
@@ -108,10 +108,10 @@ fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailu
     }
 
     let is_same = |violation: &Violation| violation.rule == failure.rule && violation.message == failure.message;
-    match player.results.failed_claims[..] {
-        [] => player.results.violations().iter().any(|(violation, _)| is_same(violation)),
-        // Line numbers start at 1.
-        [(line_number, _)] => line_number == story.len(),
+    match &player.results.failed_claims[..] {
+        [] => player.results.violations().iter().any(|reported| is_same(&reported.violation)),
+        // A step is a line number, starting at 1.
+        [claim] => claim.step == story.len(),
         _ => false,
     }
 }
@@ -121,7 +121,7 @@ pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Js
     player.run_story(&failure.story.join("\n"));
     let lines: Vec<Json> = player.results.trace.iter().filter_map(|(_, line)| line.to_json()).collect();
 
-    let mut violations: Vec<Json> = player.results.violations().iter().map(|(_, json)| json.clone()).collect();
+    let mut violations: Vec<Json> = player.results.violations().iter().map(|reported| reported.json.clone()).collect();
     if violations.is_empty()
         && let Some(final_claim) = failure.story.last()
     {
@@ -139,7 +139,7 @@ fn failed_claim_json(page_writer: &PageWriter, failure: &CheckFailure, claim: &s
 
     page_writer.violation_json(&Violation {
         rule: failure.rule,
-        message: explain((&failure.message, failure.problem.as_ref())),
+        message: failure.explanation().to_line(),
         evidence: vec![EvidenceLine { at, text: String::new(), remark: "", page_line: Some(claim_line) }],
     })
 }

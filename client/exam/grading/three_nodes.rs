@@ -94,8 +94,8 @@ fn format_remarks(trial: &Trial) -> String {
     {
         remarks.push(message);
     }
-    if let Some((_, node, exception)) = history.exceptions.iter().find(|(_, _, exception)| exception.ends_thread) {
-        remarks.push(format!("{} ends a thread of {node}", exception.summary()));
+    if let Some(fatal) = history.exceptions.iter().find(|recorded| recorded.exception.ends_thread) {
+        remarks.push(format!("{} ends a thread of {}", fatal.exception.summary(), fatal.node));
     }
 
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }

@@ -18,9 +18,8 @@ use raft_lab::types::NodeId;
 use super::problem::Problem;
 use super::result::{CheckError, fail, inconclusive};
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::{Caller, NodeState, RecordedCall, RunEvent};
+use crate::exam::student::history::{Caller, NodeState, RecordedCall, RecordedException, RunEvent};
 use crate::exam::student::rules::{EvidenceLine, Violation};
-use crate::exam::student::traceback::PrintedException;
 use crate::exam::student::world::{Limits, StoryError, World};
 
 /// The default time allowed for electing a leader: three times the assignment's longest election timeout.
@@ -192,8 +191,8 @@ impl Trial<'_> {
         Ok(last_call)
     }
 
-    pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: u64) -> Result<RecordedCall, CheckError> {
-        self.execute(&format!("vote {} {term} {candidate}", voter.0))?;
+    pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: NodeId) -> Result<RecordedCall, CheckError> {
+        self.execute(&format!("vote {} {term} {}", voter.0, candidate.0))?;
         self.wait_for_response(10.0)
     }
 
@@ -276,9 +275,9 @@ impl Trial<'_> {
         })
     }
 
-    /// Returns the last exception printed by a node that satisfies `filter`, with its time and node.
-    pub fn find_last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<&(f64, NodeId, PrintedException)> {
-        self.world.history.exceptions.iter().rfind(|(_, node, _)| filter(*node))
+    /// Returns the last exception printed by a node that satisfies `filter`.
+    pub fn find_last_exception(&self, filter: impl Fn(NodeId) -> bool) -> Option<&RecordedException> {
+        self.world.history.exceptions.iter().rfind(|recorded| filter(recorded.node))
     }
 }
 
@@ -413,7 +412,7 @@ impl Trial<'_> {
         // Show the last exception. If the run's problem points to one node, consider only that node's exceptions.
         let suspect = Problem::find(self.world).and_then(|problem| problem.node);
         let is_suspect = |node| suspect.is_none_or(|suspect| suspect == node);
-        if let Some((at, node, exception)) = self.find_last_exception(is_suspect) {
+        if let Some(RecordedException { at, node, exception }) = self.find_last_exception(is_suspect) {
             evidence.push(EvidenceLine::printed(*at, *node, &exception.text));
         }
 

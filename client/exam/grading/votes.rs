@@ -130,7 +130,7 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     let Some(term) = latest_election_term(&trial, leader) else { return Ok(()) };
     let [follower_a, follower_b] = trial.other_nodes(leader)[..] else { return Ok(()) };
     for (voter, candidate) in [(follower_a, follower_b), (follower_b, follower_a), (leader, follower_a)] {
-        trial.request_vote(voter, term, candidate.0)?;
+        trial.request_vote(voter, term, candidate)?;
         if let Some(violation) = trial.world.history.check_double_vote(voter) {
             return trial.fail_with_violation(violation);
         }
@@ -185,7 +185,7 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckE
 /// Requests a vote from the student's node. If the reply has an unexpected type, such as a string or a list, the check
 /// is inconclusive.
 fn request_vote(trial: &mut Trial, term: i64, candidate: NodeId) -> Result<RecordedCall, CheckError> {
-    let call = trial.request_vote(STUDENT_NODE, term, candidate.0)?;
+    let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
     if let Some(MethodResponse::Value(value)) = &call.response
         && !matches!(value, Value::Nil | Value::Bool(_) | Value::Int(_))
     {

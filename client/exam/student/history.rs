@@ -100,6 +100,34 @@ pub struct LineRef {
     pub text: String,
 }
 
+/// An exception that a node has printed.
+pub struct RecordedException {
+    pub at: f64,
+    pub node: NodeId,
+    pub exception: PrintedException,
+}
+
+/// A node's attempt to reach a host that is not a node.
+pub struct UnknownHostLookup {
+    pub at: f64,
+    pub node: NodeId,
+    pub host: String,
+}
+
+/// A connection that one node is about to open to another.
+pub struct ExpectedConnection {
+    pub from: NodeId,
+    pub to: NodeId,
+}
+
+/// The connection that tells a real-time node when to start and when to exit. It closes when the node has exited.
+pub struct RealTimeControlConnection {
+    /// The port at the node's end. It distinguishes the connections from before and after a restart.
+    pub peer_port: u16,
+    /// The first write starts the student's file. Any later byte terminates the node.
+    pub stream: TcpStream,
+}
+
 /// The record of one run. `rules.rs` searches it for violations.
 #[derive(Default)]
 pub struct History {
@@ -111,8 +139,8 @@ pub struct History {
     pub exited_nodes: BTreeSet<NodeId>,
     /// For each node, the last time that one of its threads died from an exception.
     pub thread_died_at: BTreeMap<NodeId, f64>,
-    /// The exceptions that the nodes have printed, with their times. Recorded only in virtual time.
-    pub exceptions: Vec<(f64, NodeId, PrintedException)>,
+    /// The exceptions that the nodes have printed. Recorded only in virtual time.
+    pub exceptions: Vec<RecordedException>,
 
     // The calls and other events.
     /// The calls, sorted by start time. A long run in real time discards the oldest ones.
@@ -132,18 +160,16 @@ pub struct History {
     /// The ports other than 1234 on which the nodes listen. The key is the node and the port that it requested, such as
     /// `8000` or `8000/udp`. The value is the local port that stands in for the requested one.
     pub other_ports: HashMap<(NodeId, String), u16>,
-    /// The connections that nodes are about to open. Maps the source port to the caller and the callee.
-    pub expected_connections: HashMap<u16, (NodeId, NodeId)>,
-    /// The control connection to each node's process, with the port number at the process's end. Writing a byte to the
-    /// connection terminates the process. The connection closes when the process exits.
-    pub control_connections: BTreeMap<NodeId, (u16, TcpStream)>,
+    /// The connections that nodes are about to open, keyed by source port.
+    pub expected_connections: HashMap<u16, ExpectedConnection>,
+    pub control_connections: BTreeMap<NodeId, RealTimeControlConnection>,
     pub is_shut_down: bool,
 
     // Observations that help to explain why the nodes do not work.
     /// The times at which a node tried to resolve the name of an unreachable node.
     pub failed_lookup_times: Vec<f64>,
-    /// The latest attempt of a node to reach a host that is not a node, with its time. Recorded only in virtual time.
-    pub unknown_host: Option<(f64, NodeId, String)>,
+    /// The latest lookup of a host that is not a node. Recorded only in virtual time.
+    pub unknown_host: Option<UnknownHostLookup>,
     /// Set if a node calls a port other than 1234 on which the callee does not listen.
     pub wrong_port_warning: Option<String>,
     /// Set if the nodes exchange data in a way that is not recorded, such as through a shared file.
@@ -237,7 +263,7 @@ impl History {
     /// node has handled.
     pub fn record_exception(&mut self, node: NodeId, at: f64, exception: PrintedException) {
         if exception.is_chained
-            && let Some(handled) = self.exceptions.iter().rposition(|(_, source, _)| *source == node)
+            && let Some(handled) = self.exceptions.iter().rposition(|recorded| recorded.node == node)
         {
             self.exceptions.remove(handled);
         }
@@ -245,7 +271,7 @@ impl History {
         if exception.ends_thread {
             self.thread_died_at.insert(node, at);
         }
-        self.exceptions.push((at, node, exception));
+        self.exceptions.push(RecordedException { at, node, exception });
     }
 
     pub fn record_stop(&mut self, node: NodeId, at: f64) {

@@ -18,7 +18,9 @@ use raft_lab::text::{plain, unpoisoned};
 use raft_lab::types::NodeId;
 use raft_lab::wire::socket;
 
-use super::history::{Caller, History, LinkFault, NodeState, RecordedCall, RunEvent};
+use super::history::{
+    Caller, ExpectedConnection, History, LinkFault, NodeState, RealTimeControlConnection, RecordedCall, RunEvent,
+};
 use super::http_message::HttpMessage;
 use super::stopwatch::Stopwatch;
 use super::traceback::PrintedException;
@@ -75,9 +77,9 @@ impl Network {
     pub fn stop(&self, node: NodeId) {
         let mut history = self.history();
         history.record_stop(node, self.clock.now());
-        if let Some((_, mut connection)) = history.control_connections.remove(&node) {
+        if let Some(mut connection) = history.control_connections.remove(&node) {
             // Any byte tells the process to exit. Ignore a write error, which means that it has already exited.
-            let _ = connection.write_all(b".");
+            let _ = connection.stream.write_all(b".");
         }
     }
 
@@ -161,7 +163,7 @@ impl Network {
             return reason.to_string();
         }
 
-        self.history().expected_connections.insert(source_port, (sender, target));
+        self.history().expected_connections.insert(source_port, ExpectedConnection { from: sender, to: target });
         self.relay_address.port().to_string()
     }
 
@@ -214,7 +216,9 @@ impl Network {
     /// Stores the control connection of a process, and blocks until the process exits.
     fn watch_process(&self, node: NodeId, mut stream: TcpStream) -> io::Result<()> {
         let port = stream.peer_addr()?.port();
-        self.history().control_connections.insert(node, (port, stream.try_clone()?));
+        self.history()
+            .control_connections
+            .insert(node, RealTimeControlConnection { peer_port: port, stream: stream.try_clone()? });
 
         // The read returns when the connection closes.
         let result = stream.read(&mut [0]);
@@ -222,7 +226,7 @@ impl Network {
         let mut history = self.history();
         // If the node has been restarted in the meantime, the stored connection belongs to its new process. Keep that
         // connection, and do not record a stop.
-        if history.control_connections.get(&node).is_some_and(|(latest_port, _)| *latest_port == port) {
+        if history.control_connections.get(&node).is_some_and(|latest| latest.peer_port == port) {
             history.control_connections.remove(&node);
             history.record_stop(node, self.clock.now());
         }
@@ -235,7 +239,7 @@ impl Network {
     /// Forwards and records the calls on one connection.
     fn relay_connection(&self, stream: TcpStream) -> io::Result<()> {
         let endpoints = self.history().expected_connections.remove(&stream.peer_addr()?.port());
-        let Some((from, to)) = endpoints else { return Ok(()) };
+        let Some(ExpectedConnection { from, to }) = endpoints else { return Ok(()) };
 
         let mut source = BufReader::new(&stream);
         while let Some(message) = HttpMessage::read(&mut source)? {

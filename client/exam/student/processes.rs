@@ -125,10 +125,10 @@ impl Processes {
         let mut history = self.network.history();
         let now = self.network.clock.now();
         for node in nodes {
-            if let Some((_, connection)) = history.control_connections.get_mut(node) {
+            if let Some(connection) = history.control_connections.get_mut(node) {
                 let seed = if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { NO_SEED };
                 // Ignore a write error, which means that the process has already exited.
-                let _ = connection.write_all(seed.as_bytes());
+                let _ = connection.stream.write_all(seed.as_bytes());
             }
             history.started_at.insert(*node, now);
             history.record_disruption(now, RunEvent::Started(*node));

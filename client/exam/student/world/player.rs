@@ -39,18 +39,28 @@ pub struct StoryResults {
     pub trace: Vec<(usize, TapeLine)>,
     /// All messages, including those that are no longer in flight.
     message_log: MessageLog,
-    /// The step and the error message of each failed claim.
-    pub failed_claims: Vec<(usize, String)>,
-    /// The violations of the assignment's rules, each with its JSON for the web page.
-    violations: Vec<(Violation, Json)>,
+    pub failed_claims: Vec<FailedClaim>,
+    violations: Vec<ReportedViolation>,
     /// The reason why the story cannot continue.
     pub error: Option<String>,
     /// True if the nodes did not start, or the run was aborted. No violations are reported for such a run.
     is_invalid: bool,
 }
 
+pub struct FailedClaim {
+    /// The number of the claim's line in the story, starting at 1.
+    pub step: usize,
+    pub message: String,
+}
+
+/// A violation of the assignment's rules, with its JSON for the web page.
+pub struct ReportedViolation {
+    pub violation: Violation,
+    pub json: Json,
+}
+
 impl StoryResults {
-    pub fn violations(&self) -> &[(Violation, Json)] {
+    pub fn violations(&self) -> &[ReportedViolation] {
         if self.is_invalid { &[] } else { &self.violations }
     }
 }
@@ -157,7 +167,7 @@ impl StudentPlayer {
         // A finding refers to trace lines by their index.
         let text_at = |index: usize| trace_texts[index];
         if let Some(reason) = finding.failure_reason(text_at) {
-            self.results.failed_claims.push((step, line.error_message(&reason)));
+            self.results.failed_claims.push(FailedClaim { step, message: line.error_message(&reason) });
         }
         let result_line = claim_line(at, &line.words, &finding, text_at);
         self.results.trace.push((step, result_line));
@@ -195,10 +205,10 @@ impl StudentPlayer {
         }
 
         for violation in world.history.check_virtual_time_run() {
-            let is_new = results.violations.iter().all(|(reported, _)| reported.message != violation.message);
+            let is_new = results.violations.iter().all(|reported| reported.violation.message != violation.message);
             if is_new {
                 let json = world.page_writer.violation_json(&violation);
-                results.violations.push((violation, json));
+                results.violations.push(ReportedViolation { violation, json });
             }
         }
 
@@ -239,7 +249,7 @@ impl Player for StudentPlayer {
         self.run_story(story);
         let results = &self.results;
 
-        let violations = results.violations().iter().map(|(_, json)| json.clone()).collect();
+        let violations = results.violations().iter().map(|reported| reported.json.clone()).collect();
         let remark = if results.failed_claims.is_empty() {
             self.world.history.warnings()
         } else {

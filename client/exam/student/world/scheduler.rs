@@ -12,7 +12,7 @@ use super::control::{ControlConnection, ProcessMessage};
 use super::limits::LIVELOCK_LIMIT;
 use super::{LocalTime, MAIN_PROCESS, StoryError, TICK_SECONDS, VirtualTimeNode, World, abort_run};
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::NodeState;
+use crate::exam::student::history::{NodeState, UnknownHostLookup};
 
 /// What a running node does when it calls another node before its deadline.
 #[derive(Clone, Copy, PartialEq)]
@@ -173,7 +173,10 @@ impl World {
                     self.record_output_bytes(LocalTime { node: id, seconds: at }, &data);
                 }
                 ProcessMessage::OutputBuffered(is_buffered) => self.node(id).is_output_buffered = is_buffered,
-                ProcessMessage::UnknownHost(host) => self.history.unknown_host = Some((self.now(), id, plain(&host))),
+                ProcessMessage::UnknownHost(host) => {
+                    self.history.unknown_host =
+                        Some(UnknownHostLookup { at: self.now(), node: id, host: plain(&host) });
+                }
                 ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => {
                     self.history.external_imports.insert(plain(&module));
