@@ -105,7 +105,7 @@ impl StudentNodes {
     /// [`Processes`], because those methods lock the history too.
     fn record_fault(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
         let mut history = self.network.history();
-        history.record_disruption(self.network.clock.now(), RunEvent::Fault(node, fault.clone()));
+        history.record_disruption(self.network.clock.now(), RunEvent::FaultInjected(node, fault.clone()));
         history
     }
 

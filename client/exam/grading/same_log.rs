@@ -96,7 +96,7 @@ fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckErr
     let mut holders_by_entry = [Vec::new(), Vec::new()];
     for node in ALL_NODES {
         for (index, text) in TEST_ENTRIES.into_iter().enumerate() {
-            if trial.world.has_string(node, text)? {
+            if trial.world.search_memory_and_files(node, text)? {
                 holders_by_entry[index].push(node);
             }
         }

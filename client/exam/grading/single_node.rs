@@ -145,7 +145,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, Check
     if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
         trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
         // If the student's own `heartbeat()` never returns False, the leader need not handle a rejection.
-        let may_ignore_rejections = trial.has_sent(TEST_ENTRY) && !trial.rejects_heartbeat(STUDENT_NODE)?;
+        let may_ignore_rejections = trial.has_sent(TEST_ENTRY) && !trial.probe_heartbeat_rejection(STUDENT_NODE)?;
         if may_ignore_rejections {
             return Ok(Rejections::Untested);
         }

@@ -88,7 +88,7 @@ fn unresponsive_node(trial: &Trial) -> Option<NodeId> {
 /// Returns an error that names the first step that `node` has not completed: keep running, open port 1234, accept a
 /// connection, answer the call.
 fn explain_why_not_serving(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
-    let accepts_connections = trial.world.node(node).has_accepted_connection;
+    let accepts_connections = trial.world.node_or_default(node).has_accepted_connection;
     let history = &trial.world.history;
     let last_call = history.calls.iter().rfind(|call| call.to == node && call.from == Caller::Examiner);
 

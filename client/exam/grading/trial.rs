@@ -198,7 +198,7 @@ impl Trial<'_> {
 
     /// Sends a heartbeat to the leader `node`, as a rival leader would, and returns true if `node` rejects it. This
     /// detects whether the student's `heartbeat()` can return False at all.
-    pub fn rejects_heartbeat(&mut self, node: NodeId) -> Result<bool, CheckError> {
+    pub fn probe_heartbeat_rejection(&mut self, node: NodeId) -> Result<bool, CheckError> {
         self.world.call_node(Caller::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
         Ok(!self.wait_for_response(REPLY_TIMEOUT_SECS)?.is_accepted())
     }
@@ -472,7 +472,7 @@ impl Trial<'_> {
     /// assignment.
     pub fn inconclusive_if_entry_encoded(&self, since: f64, text: &str) -> Result<(), CheckError> {
         self.inconclusive_if_custom_protocol()?;
-        match self.world.history.find_opaque_call(since.., text) {
+        match self.world.history.find_call_that_may_encode(since.., text) {
             Some(call) => call.inconclusive_as_custom_call(),
             None => Ok(()),
         }

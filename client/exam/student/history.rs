@@ -81,7 +81,7 @@ pub enum RunEvent {
     CallEnded(usize),
     Started(NodeId),
     Stopped(NodeId),
-    Fault(NodeId, Fault),
+    FaultInjected(NodeId, Fault),
     /// A node printed the traceback of an exception.
     Raised(NodeId, PrintedException),
     /// A node printed a line that is not part of a traceback. Recorded only in virtual time.
@@ -211,7 +211,7 @@ impl History {
 
     /// Returns a custom call that may contain `text` in encoded form. Returns `None` if there is no custom call in the
     /// time range, or if any call in it contains `text` literally.
-    pub fn find_opaque_call(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&RecordedCall> {
+    pub fn find_call_that_may_encode(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&RecordedCall> {
         let custom_call = self.peer_calls(time_range.clone()).find(|call| call.is_custom())?;
         if self.peer_calls(time_range).any(|call| call.contains_text(text)) {
             return None;
@@ -252,7 +252,7 @@ impl History {
     /// Records a node start, a node stop or an injected fault.
     pub fn record_disruption(&mut self, at: f64, event: RunEvent) {
         let ends_at = match &event {
-            RunEvent::Fault(_, Fault::Pause { lasts }) => at + lasts.as_secs_f64(),
+            RunEvent::FaultInjected(_, Fault::Pause { lasts }) => at + lasts.as_secs_f64(),
             _ => at,
         };
         self.last_disruption_at = self.last_disruption_at.max(ends_at);

@@ -119,7 +119,7 @@ impl PageWriter {
                     self.lines.push(note::node_disconnected(self.line_time(at, node), node, &error));
                 }
                 RunEvent::Raised(node, exception) => self.push_exception_line(at, node, &exception.text),
-                RunEvent::Fault(node, fault) => self.push_fault_line(at, node, &fault),
+                RunEvent::FaultInjected(node, fault) => self.push_fault_line(at, node, &fault),
             }
         }
         std::mem::take(&mut self.lines)

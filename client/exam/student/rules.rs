@@ -396,7 +396,7 @@ impl History {
     fn can_track_string(&self, append: &RecordedCall, text: &str) -> bool {
         is_simple_string(text)
             && self.unrecorded_traffic_warning.is_none()
-            && self.find_opaque_call(append.at.., text).is_none()
+            && self.find_call_that_may_encode(append.at.., text).is_none()
     }
 }
 

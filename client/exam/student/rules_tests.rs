@@ -51,7 +51,7 @@ fn record_line(history: &mut History, line: &str) -> f64 {
         }
         ["pause", node, seconds] => {
             let lasts = Duration::from_secs(seconds.parse().unwrap());
-            history.record_disruption(at, RunEvent::Fault(parse_node(node), Fault::Pause { lasts }));
+            history.record_disruption(at, RunEvent::FaultInjected(parse_node(node), Fault::Pause { lasts }));
         }
         [link, method, ref arguments @ .., "=", response] => {
             let (from, to) = link.split_once('>').unwrap();

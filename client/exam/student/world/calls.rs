@@ -186,7 +186,7 @@ impl World {
 
     /// Records that the caller has stopped waiting for the responses to its open calls on the connection.
     fn record_responses_as_lost(&mut self, connection_id: u64) {
-        let at = self.next_event_time(None);
+        let at = self.allocate_event_time(None);
         for call_number in &self.connections[&connection_id].pending_calls {
             self.history.events.push((at, RunEvent::ResponseLost(*call_number)));
         }
@@ -267,13 +267,13 @@ impl World {
         if method == "is_leader" {
             return self.drain_inboxes();
         }
-        self.node(to).response_ticks_left = MAX_RESPONSE_TICKS;
+        self.node_or_default(to).response_ticks_left = MAX_RESPONSE_TICKS;
         self.run_until_responded()
     }
 
     /// Records the start of a call, and returns its number.
     fn record_call(&mut self, from: Caller, to: NodeId, request: MethodCall, local_time: LocalTime) -> usize {
-        let at = self.next_event_time(Some(local_time));
+        let at = self.allocate_event_time(Some(local_time));
         let number = self.history.calls.len();
         self.history.calls.push(RecordedCall {
             number,
@@ -304,7 +304,7 @@ impl World {
         response: Option<MethodResponse>,
         local_time: Option<LocalTime>,
     ) {
-        let at = self.next_event_time(local_time);
+        let at = self.allocate_event_time(local_time);
         let Some(call) = self.history.call_mut(call_number) else { return };
         if call.ended_at.is_none() {
             call.response = response;

@@ -193,8 +193,8 @@ impl StudentClaim {
     pub fn check_stored_string(&self, world: &mut World) -> Result<Option<Finding>, StoryError> {
         let Pattern::Stores(string) = &self.pattern else { return Ok(None) };
         for node in self.sources.iter().flatten() {
-            if !world.has_string(*node, string)? {
-                let reason = if world.node(*node).is_running() {
+            if !world.search_memory_and_files(*node, string)? {
+                let reason = if world.node_or_default(*node).is_running() {
                     format!("{node} does not have {} in memory or in a file", quote(string))
                 } else {
                     format!("{node} is down")

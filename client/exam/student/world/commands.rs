@@ -84,7 +84,7 @@ impl World {
 
     /// Fails if the node is down, or has been replaced by a stub, which is a fake node with fixed replies.
     pub fn check_running(&mut self, id: NodeId) -> Result<(), StoryError> {
-        let is_running = self.node(id).is_running();
+        let is_running = self.node_or_default(id).is_running();
         if matches!(self.history.nodes.get(&id), Some(NodeState::Stub(_))) {
             return reject_line(format!("{id} is a stub in this story; `restart {}` starts your node", id.0));
         }
@@ -97,10 +97,10 @@ impl World {
     /// Executes the `timer` command: advances the node's clock until the node calls another node.
     fn execute_timer(&mut self, id: NodeId) -> Result<(), StoryError> {
         self.check_running(id)?;
-        let deadline = self.node(id).now + MAX_TIMER_SECONDS;
+        let deadline = self.node_or_default(id).now + MAX_TIMER_SECONDS;
         self.run_node_until_call(id, deadline)?;
 
-        let node = self.node(id);
+        let node = self.node_or_default(id);
         if !node.has_called_peer && node.now >= deadline {
             let mut description = format!("calls nobody for {MAX_TIMER_SECONDS} s");
             if let Some(peer) = self.awaited_node(id) {
@@ -126,7 +126,7 @@ impl World {
 
     fn execute_restart(&mut self, nodes: &[NodeId]) -> Result<(), StoryError> {
         for id in nodes {
-            if self.node(*id).is_running() {
+            if self.node_or_default(*id).is_running() {
                 return reject_line(format!("{id} is already running"));
             }
         }
@@ -135,7 +135,7 @@ impl World {
 
     /// Delivers the message, and gives the receiver time to respond.
     fn deliver_and_run(&mut self, message: InFlightMessage) -> Result<(), StoryError> {
-        self.node(message.to).response_ticks_left = MAX_RESPONSE_TICKS;
+        self.node_or_default(message.to).response_ticks_left = MAX_RESPONSE_TICKS;
         self.deliver(message)?;
         self.run_until_responded()
     }

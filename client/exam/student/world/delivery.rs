@@ -88,7 +88,7 @@ impl World {
     }
 
     fn deliver_datagram(&mut self, message: &InFlightMessage, ports: DatagramPorts) {
-        let Some(&pid) = self.node(message.to).ports.get(&Port::Udp(ports.to)) else {
+        let Some(&pid) = self.node_or_default(message.to).ports.get(&Port::Udp(ports.to)) else {
             self.record_receiver_response(message, None);
             return;
         };
@@ -130,7 +130,7 @@ impl World {
 
     /// Drops the message, and removes its connection. The caller gets an immediate timeout.
     pub fn drop_message(&mut self, message: InFlightMessage) {
-        let at = self.next_event_time(None);
+        let at = self.allocate_event_time(None);
         match message.kind {
             // The callee's response stays in the history, although the caller never receives it.
             MessageKind::Response { .. } => self.history.events.push((at, RunEvent::ResponseLost(message.call))),
@@ -153,7 +153,7 @@ impl World {
     /// Cuts the links, and drops the messages that are in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
         for (node, fault) in self.cuts.cut(links) {
-            self.record_disruption(node, RunEvent::Fault(node, fault));
+            self.record_disruption(node, RunEvent::FaultInjected(node, fault));
         }
 
         let is_on_links = |message: &mut InFlightMessage| links.contains(&(message.from, message.to));
@@ -166,7 +166,7 @@ impl World {
     /// Restores the links.
     pub fn heal(&mut self, links: &[Direction]) {
         for (node, fault) in self.cuts.heal(links) {
-            self.record_disruption(node, RunEvent::Fault(node, fault));
+            self.record_disruption(node, RunEvent::FaultInjected(node, fault));
         }
     }
 

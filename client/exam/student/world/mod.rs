@@ -219,7 +219,8 @@ impl World {
         self.fork_server.temp_dir.path.join(self.story_number.to_string())
     }
 
-    pub fn node(&mut self, id: NodeId) -> &mut VirtualTimeNode {
+    /// Returns the node. If it does not exist yet, adds it as a node that is not running.
+    pub fn node_or_default(&mut self, id: NodeId) -> &mut VirtualTimeNode {
         self.nodes.entry(id).or_default()
     }
 
@@ -259,13 +260,13 @@ impl World {
 
     /// Returns the current time on the node's own clock.
     fn local_time(&mut self, id: NodeId) -> LocalTime {
-        LocalTime { node: id, seconds: self.node(id).now }
+        LocalTime { node: id, seconds: self.node_or_default(id).now }
     }
 
     /// Returns a unique timestamp on the shared clock for a new event.
     ///
     /// If the event belongs to a node, pass its `local_time`. The web page then shows the event with the node's time.
-    fn next_event_time(&mut self, local_time: Option<LocalTime>) -> f64 {
+    fn allocate_event_time(&mut self, local_time: Option<LocalTime>) -> f64 {
         let round_start = rounds_to_seconds(self.counters.rounds);
         let at = round_start.max(self.counters.last_event_at + MIN_EVENT_GAP_SECONDS);
         self.counters.last_event_at = at;
@@ -278,20 +279,20 @@ impl World {
 
     /// Records an event of a node.
     fn record(&mut self, local_time: LocalTime, event: RunEvent) {
-        let at = self.next_event_time(Some(local_time));
+        let at = self.allocate_event_time(Some(local_time));
         self.history.events.push((at, event));
     }
 
     /// Records a node start or an injected fault.
     fn record_disruption(&mut self, id: NodeId, event: RunEvent) {
         let local_time = self.local_time(id);
-        let at = self.next_event_time(Some(local_time));
+        let at = self.allocate_event_time(Some(local_time));
         self.history.record_disruption(at, event);
     }
 
     /// Parses bytes that a node has printed, and records the resulting events.
     fn record_output_bytes(&mut self, printed_at: LocalTime, data: &[u8]) {
-        let Some(output) = &mut self.node(printed_at.node).output else { return };
+        let Some(output) = &mut self.node_or_default(printed_at.node).output else { return };
         for event in output.feed(data) {
             self.record_output_event(printed_at, event);
         }
@@ -300,7 +301,7 @@ impl World {
     /// Records any unterminated output of the node as a complete line.
     pub fn flush_output(&mut self, id: NodeId) {
         let local_time = self.local_time(id);
-        let Some(output) = &mut self.node(id).output else { return };
+        let Some(output) = &mut self.node_or_default(id).output else { return };
         if let Some(event) = output.flush() {
             self.record_output_event(local_time, event);
         }

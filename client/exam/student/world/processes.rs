@@ -42,7 +42,7 @@ impl World {
 
         // Stagger the starts by giving each node a head start over the next node.
         for (position, id) in nodes.iter().rev().enumerate() {
-            let now = self.node(*id).now;
+            let now = self.node_or_default(*id).now;
             self.run_node(*id, now + START_STAGGER_SECONDS * position as f64)?;
         }
         self.drain_inboxes()
@@ -52,7 +52,7 @@ impl World {
     fn run_starting_nodes(&mut self, nodes: &[NodeId], seconds: f64) -> Result<(), StoryError> {
         for id in nodes {
             if matches!(self.history.nodes.get(id), Some(NodeState::Starting)) {
-                let now = self.node(*id).now;
+                let now = self.node_or_default(*id).now;
                 self.run_node(*id, now + seconds)?;
             }
         }
@@ -68,7 +68,7 @@ impl World {
         fs::write(&file_copy, fs::read(&self.file)?)?;
 
         // Reset the node's state, except for its clock and its number of starts.
-        let previous = std::mem::take(self.node(id));
+        let previous = std::mem::take(self.node_or_default(id));
         let now = previous.now.max(rounds_to_seconds(self.counters.rounds));
         let start_count = previous.start_count + 1;
 
@@ -85,7 +85,7 @@ impl World {
         ])?;
         let main_process = self.listener.wait_for(pid).inspect_err(|_| self.fork_server.kill(pid))?;
 
-        *self.node(id) = VirtualTimeNode {
+        *self.node_or_default(id) = VirtualTimeNode {
             now,
             start_count,
             processes: vec![Some(main_process)],
@@ -99,7 +99,7 @@ impl World {
 
     /// Kills the node, discards the messages in flight to it, and closes its connections.
     pub fn stop(&mut self, id: NodeId) {
-        let node = self.node(id);
+        let node = self.node_or_default(id);
         node.ports.clear();
         node.inboxes.clear();
         let processes = std::mem::take(&mut node.processes);
@@ -111,7 +111,7 @@ impl World {
 
         self.flush_output(id);
         let local_time = self.local_time(id);
-        let at = self.next_event_time(Some(local_time));
+        let at = self.allocate_event_time(Some(local_time));
         self.history.record_stop(id, at);
 
         self.in_flight.retain(|message| message.to != id);
@@ -129,7 +129,7 @@ impl World {
 
     /// Queues a line and its payload for the node's process `pid`. They are sent when the process next runs.
     pub fn enqueue(&mut self, id: NodeId, pid: u32, line: &str, payload: &[u8]) {
-        let node = self.node(id);
+        let node = self.node_or_default(id);
         if node.is_running() {
             let inbox = node.inboxes.entry(pid).or_default();
             inbox.extend_from_slice(line.as_bytes());

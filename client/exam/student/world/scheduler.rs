@@ -57,14 +57,14 @@ impl World {
     /// A single process may run straight to the deadline. Several processes share the node's clock, so they take turns
     /// at the current time. Once all are idle, the clock jumps to the next timer.
     fn run_processes(&mut self, id: NodeId, deadline: f64, on_call: OnCall) -> Result<(), StoryError> {
-        self.node(id).has_called_peer = false;
+        self.node_or_default(id).has_called_peer = false;
         for _ in 0..LIVELOCK_LIMIT {
             let has_more_work = self.give_each_process_a_turn(id, deadline, on_call)?;
             if has_more_work {
                 continue;
             }
 
-            let node = self.node(id);
+            let node = self.node_or_default(id);
             if !node.is_running() || on_call.has_stopped(node) {
                 return Ok(());
             }
@@ -81,7 +81,7 @@ impl World {
 
     /// Returns true if the processes may have more to do before the node's clock advances further.
     fn give_each_process_a_turn(&mut self, id: NodeId, deadline: f64, on_call: OnCall) -> Result<bool, StoryError> {
-        let node = self.node(id);
+        let node = self.node_or_default(id);
         let process_count = node.processes.len();
         let may_advance_clock = process_count == 1 && !on_call.has_stopped(node);
         let turn_deadline = if may_advance_clock { deadline } else { node.now };
@@ -94,7 +94,7 @@ impl World {
 
         let has_messages = self.deliver_loopback(id)?;
         let may_have_woken_another_process = made_progress && process_count > 1;
-        let has_process_count_changed = self.node(id).processes.len() != process_count;
+        let has_process_count_changed = self.node_or_default(id).processes.len() != process_count;
         Ok(has_messages || may_have_woken_another_process || has_process_count_changed)
     }
 
@@ -105,13 +105,13 @@ impl World {
         for message in messages {
             self.deliver(message)?;
         }
-        Ok(!self.node(id).inboxes.is_empty())
+        Ok(!self.node_or_default(id).inboxes.is_empty())
     }
 
     /// Sends the process its queued messages, and lets it run until its clock reaches `deadline`.
     fn resume_process(&mut self, id: NodeId, index: usize, deadline: f64, on_call: OnCall) {
         self.counters.turns += 1;
-        let node = self.node(id);
+        let node = self.node_or_default(id);
         let Some(Some(process)) = node.processes.get_mut(index) else { return };
 
         let inbox = node.inboxes.remove(&process.pid).unwrap_or_default();
@@ -124,11 +124,11 @@ impl World {
     /// process made progress or exited.
     pub fn wait_until_idle(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
         // Take the connection out of `self`, so that both can be borrowed. Put it back before an error is returned.
-        let Some(slot) = self.node(id).processes.get_mut(index) else { return Ok(false) };
+        let Some(slot) = self.node_or_default(id).processes.get_mut(index) else { return Ok(false) };
         let Some(mut process) = slot.take() else { return Ok(false) };
         let turn_end = self.handle_process_messages(id, &mut process);
         let ControlConnection { pid, made_progress, .. } = process;
-        self.node(id).processes[index] = Some(process);
+        self.node_or_default(id).processes[index] = Some(process);
         if turn_end? == TurnEnd::Idle {
             return Ok(made_progress);
         }
@@ -138,7 +138,7 @@ impl World {
             self.history.exited_nodes.insert(id);
             self.stop(id);
         } else {
-            let node = self.node(id);
+            let node = self.node_or_default(id);
             node.processes.remove(index);
             node.exited_pids.push(pid);
             node.inboxes.remove(&pid);
@@ -156,7 +156,7 @@ impl World {
                 ProcessMessage::Idle { now, next_timer, has_called_peer, made_progress } => {
                     process.next_timer = next_timer;
                     process.made_progress = made_progress;
-                    let node = self.node(id);
+                    let node = self.node_or_default(id);
                     node.now = node.now.max(now);
                     node.has_called_peer |= has_called_peer;
                     return Ok(TurnEnd::Idle);
@@ -172,12 +172,14 @@ impl World {
                     self.charge_bytes(data.len())?;
                     self.record_output_bytes(LocalTime { node: id, seconds: at }, &data);
                 }
-                ProcessMessage::OutputBuffered(is_buffered) => self.node(id).is_output_buffered = is_buffered,
+                ProcessMessage::OutputBuffered(is_buffered) => {
+                    self.node_or_default(id).is_output_buffered = is_buffered
+                }
                 ProcessMessage::UnknownHost(host) => {
                     self.history.unknown_host =
                         Some(UnknownHostLookup { at: self.now(), node: id, host: plain(&host) });
                 }
-                ProcessMessage::Accepted => self.node(id).has_accepted_connection = true,
+                ProcessMessage::Accepted => self.node_or_default(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => {
                     self.history.external_imports.insert(plain(&module));
                 }
@@ -191,10 +193,10 @@ impl World {
                         let state = if is_local { NodeState::LocalhostOnly } else { NodeState::Serving(REQUIRED_PORT) };
                         self.history.nodes.insert(id, state);
                     }
-                    self.node(id).ports.insert(port, process.pid);
+                    self.node_or_default(id).ports.insert(port, process.pid);
                 }
                 ProcessMessage::PortClosed(port) => {
-                    self.node(id).ports.remove(&port);
+                    self.node_or_default(id).ports.remove(&port);
                 }
                 ProcessMessage::Resolve { target, port } => {
                     let reply = self.resolve_and_connect(id, process.pid, target, port);
@@ -227,15 +229,15 @@ impl World {
             Err(reason) => return abort_run(format!("{id} cannot start a process: {reason}")),
         };
 
-        let index = self.node(id).processes.len();
-        self.node(id).processes.push(Some(child));
+        let index = self.node_or_default(id).processes.len();
+        self.node_or_default(id).processes.push(Some(child));
         self.wait_until_idle(id, index)?;
         Ok(())
     }
 
     /// Removes and returns the ID of a child process that has exited. If `wanted_pid` is `None`, any child will do.
     fn reap_child(&mut self, id: NodeId, wanted_pid: Option<u32>) -> Option<u32> {
-        let exited_pids = &mut self.node(id).exited_pids;
+        let exited_pids = &mut self.node_or_default(id).exited_pids;
         let index = exited_pids.iter().position(|pid| wanted_pid.is_none() || wanted_pid == Some(*pid))?;
         Some(exited_pids.remove(index))
     }
@@ -247,7 +249,7 @@ impl World {
         let mut resumed_nodes = Vec::new();
         let mut other_nodes = Vec::new();
         for &id in nodes {
-            let node = self.node(id);
+            let node = self.node_or_default(id);
             let deadline = node.now + seconds;
             if node.processes.len() == 1 {
                 self.resume_process(id, MAIN_PROCESS, deadline, OnCall::Continue);
@@ -276,13 +278,13 @@ impl World {
     pub fn run_until_responded(&mut self) -> Result<(), StoryError> {
         self.drain_inboxes()?;
         for id in ALL_NODES {
-            while self.node(id).response_ticks_left > 0 {
+            while self.node_or_default(id).response_ticks_left > 0 {
                 let needs_time = self.has_unanswered_call(id) && self.awaited_node(id).is_none();
                 if !needs_time {
                     break;
                 }
 
-                let node = self.node(id);
+                let node = self.node_or_default(id);
                 node.response_ticks_left -= 1;
                 let deadline = node.now + TICK_SECONDS;
                 self.run_node_until_call(id, deadline)?;
@@ -293,8 +295,8 @@ impl World {
     }
 
     /// Returns true if a process of the node has `text` in memory or in a file. See `held/memory.py`.
-    pub fn has_string(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
-        for process in self.node(id).processes.iter_mut().flatten() {
+    pub fn search_memory_and_files(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
+        for process in self.node_or_default(id).processes.iter_mut().flatten() {
             process.send(format!("has {}\n{text}", text.len()).as_bytes());
             match process.receive() {
                 ProcessMessage::SearchResult(true) => return Ok(true),
