@@ -2,7 +2,8 @@
 //!
 //! - A *node file* is a Python file that contains the text `request_vote`, and so probably implements a Raft node.
 //! - Other Python files may be helpers, such as a client.
-//! - An *obstacle* is an archive or an unreadable entry. It may contain a node file, but the exam cannot look inside.
+//! - An *unreadable entry* is an archive, or a path that cannot be read. It may contain a node file, but the exam
+//!   cannot look inside.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -26,10 +27,10 @@ const ARCHIVE_EXTENSIONS: [&str; 8] = ["zip", "rar", "7z", "tar", "tgz", "gz", "
 pub struct StudentDir {
     pub node_files: Vec<PathBuf>,
     pub other_python_files: Vec<PathBuf>,
-    pub obstacles: Vec<Obstacle>,
+    pub unreadable_entries: Vec<UnreadableEntry>,
 }
 
-pub struct Obstacle {
+pub struct UnreadableEntry {
     pub path: PathBuf,
     pub reason: String,
 }
@@ -50,25 +51,27 @@ impl StudentDir {
             match fs::read(&file) {
                 Ok(text) if contains_required_method(&text) => contents.node_files.push(file),
                 Ok(_) => contents.other_python_files.push(file),
-                Err(error) => contents.obstacles.push(Obstacle { reason: read_error(&file, &error), path: file }),
+                Err(error) => {
+                    contents.unreadable_entries.push(UnreadableEntry { reason: read_error(&file, &error), path: file })
+                }
             }
         }
         contents
     }
 
-    /// Adds the Python files at any depth below `dir` to `python_files`, and records the obstacles on the way.
+    /// Adds the Python files at any depth below `dir` to `python_files`, and records the unreadable entries.
     fn find_python_files(&mut self, dir: &Path, python_files: &mut Vec<PathBuf>) {
         let listing = match DirListing::read(dir) {
             Ok(listing) => listing,
             Err(reason) => {
-                self.obstacles.push(Obstacle { path: dir.to_owned(), reason });
+                self.unreadable_entries.push(UnreadableEntry { path: dir.to_owned(), reason });
                 return;
             }
         };
 
         for file in listing.files {
             if let Some(reason) = archive_notice(&file) {
-                self.obstacles.push(Obstacle { path: file, reason });
+                self.unreadable_entries.push(UnreadableEntry { path: file, reason });
             } else if is_python_file(&file) && file.is_file() {
                 python_files.push(file);
             }
@@ -78,8 +81,8 @@ impl StudentDir {
         }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.node_files.is_empty() && self.other_python_files.is_empty() && self.obstacles.is_empty()
+    pub fn has_no_submission(&self) -> bool {
+        self.node_files.is_empty() && self.other_python_files.is_empty() && self.unreadable_entries.is_empty()
     }
 }
 
@@ -133,10 +136,10 @@ fn is_hidden_or_system_name(name: &OsStr) -> bool {
     name.starts_with('.') || name.ends_with(":zone.identifier") || SYSTEM_NAMES.contains(&name.as_str())
 }
 
-/// Returns the reason why a submission cannot be tested, if it is or contains an obstacle.
-pub fn obstacle(path: &Path) -> Option<String> {
+/// Returns the reason why a submission cannot be tested, if it is or contains an unreadable entry.
+pub fn why_unreadable(path: &Path) -> Option<String> {
     if path.is_dir() {
-        return StudentDir::read(path).obstacles.first().map(|obstacle| obstacle.reason.clone());
+        return StudentDir::read(path).unreadable_entries.first().map(|entry| entry.reason.clone());
     }
     if let Some(notice) = archive_notice(path) {
         return Some(notice);

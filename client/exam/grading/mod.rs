@@ -81,7 +81,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
 
     let mut summary_lines = String::new();
     let mut exit_codes = Vec::new();
-    for (index, file) in submissions.files.iter().enumerate() {
+    for (index, file) in submissions.rows.iter().enumerate() {
         let outcomes = result_collector.wait_for(index)?;
         let name = plain(&file.display().to_string());
 
@@ -98,7 +98,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
         exam_output.add_csv_row(&grade_table::row(&checks, &outcomes, &name))?;
     }
 
-    let file_count = submissions.files.len();
+    let file_count = submissions.rows.len();
     if file_count > 1 {
         exam_output.print(&format!("\n{file_count} files\n{summary_lines}"))?;
     }

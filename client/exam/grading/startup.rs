@@ -12,7 +12,7 @@ use std::path::Path;
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 
-use super::directory::obstacle;
+use super::directory::why_unreadable;
 use super::problem::Problem;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
 use super::trial::Trial;
@@ -33,7 +33,7 @@ const RULE_ACCEPT_CONNECTIONS: &str =
 /// Checks that each node starts and replies to `is_leader()`.
 pub fn check_nodes_start(world: &mut World) -> CheckResult {
     // An archive or an unreadable file cannot be tested.
-    if let Some(reason) = obstacle(&world.file) {
+    if let Some(reason) = why_unreadable(&world.file) {
         return inconclusive(reason);
     }
     // The path is a directory only if `submissions.rs` found no Python file in the student's directory.

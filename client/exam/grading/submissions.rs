@@ -16,7 +16,7 @@ use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::plain;
 
-use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, obstacle, read_error};
+use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, read_error, why_unreadable};
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
@@ -28,8 +28,8 @@ type RowCounts<'a> = BTreeMap<&'a Path, usize>;
 
 #[derive(Default)]
 pub struct Submissions {
-    /// The rows. A row is a directory if the student has no Python file.
-    pub files: Vec<PathBuf>,
+    /// The paths to grade. A row is a directory if the student has no Python file.
+    pub rows: Vec<PathBuf>,
     /// Notices about skipped files in a student's directory. The key is the file in whose report it is printed.
     skip_notices: BTreeMap<PathBuf, String>,
     /// The directory entries that are not graded, each with the reason.
@@ -55,7 +55,7 @@ impl Submissions {
                     return Err(Failure::Usage(reason));
                 }
                 // The argument is one student of several, as in `handed-in/*`. Its row will have the reason.
-                submissions.files.push(path.to_owned());
+                submissions.rows.push(path.to_owned());
             }
         }
 
@@ -65,12 +65,12 @@ impl Submissions {
 
     pub fn absolute_paths(&self) -> Result<Vec<PathBuf>, Failure> {
         let usage_error = |file: &Path, error| Failure::Usage(format!("{}: {error}", file.display()));
-        self.files.iter().map(|file| path::absolute(file).map_err(|error| usage_error(file, error))).collect()
+        self.rows.iter().map(|file| path::absolute(file).map_err(|error| usage_error(file, error))).collect()
     }
 
     fn add_file(&mut self, file: &Path) -> Result<(), String> {
         File::open(file).map_err(|error| read_error(file, &error))?;
-        self.files.push(file.to_owned());
+        self.rows.push(file.to_owned());
         Ok(())
     }
 
@@ -86,13 +86,13 @@ impl Submissions {
             *row_counts.entry(ancestor).or_default() += 1;
         }
 
-        self.list_ungraded(listing, &row_counts, is_output);
-        self.files.extend(rows);
+        self.record_ungraded(listing, &row_counts, is_output);
+        self.rows.extend(rows);
         Ok(())
     }
 
-    /// Lists each entry that has no row. Does the same in each subdirectory that may hold several students.
-    fn list_ungraded(&mut self, listing: DirListing, row_counts: &RowCounts, is_output: &dyn Fn(&Path) -> bool) {
+    /// Records each entry that has no row. Does the same in each subdirectory that may hold several students.
+    fn record_ungraded(&mut self, listing: DirListing, row_counts: &RowCounts, is_output: &dyn Fn(&Path) -> bool) {
         for file in listing.files {
             if !row_counts.contains_key(file.as_path()) && !is_output(&file) {
                 let reason = why_file_has_no_row(&file);
@@ -110,16 +110,16 @@ impl Submissions {
                 let reason = why_dir_has_no_row(&dir);
                 self.ungraded.insert(dir, reason);
             } else if may_hold_several_students && let Ok(entries) = read_without_output_dirs(&dir, is_output) {
-                self.list_ungraded(entries, row_counts, is_output);
+                self.record_ungraded(entries, row_counts, is_output);
             } else {
-                self.list_skipped_files(&dir);
+                self.record_skipped_files(&dir);
             }
         }
     }
 
-    /// Names the Python files and archives that are skipped in the directory of a student who has a row.
-    fn list_skipped_files(&mut self, dir: &Path) {
-        let StudentDir { node_files, other_python_files, obstacles } = StudentDir::read(dir);
+    /// Records the Python files and archives that are skipped in the directory of a student who has a row.
+    fn record_skipped_files(&mut self, dir: &Path) {
+        let StudentDir { node_files, other_python_files, unreadable_entries } = StudentDir::read(dir);
         if node_files.is_empty() && other_python_files.is_empty() {
             // The directory itself has the row, which gives the reason.
             return;
@@ -129,24 +129,24 @@ impl Submissions {
             let notice = format!("skipped (no request_vote): {}", format_file_list(&other_python_files, dir));
             self.skip_notices.insert(node_files[0].clone(), notice);
         }
-        for obstacle in obstacles {
-            self.ungraded.insert(obstacle.path, obstacle.reason);
+        for entry in unreadable_entries {
+            self.ungraded.insert(entry.path, entry.reason);
         }
     }
 
     /// Moodle exports the text that a student has typed into the submission form as a separate entry. It keeps its row
     /// only if the student has no other.
     fn remove_online_text_rows(&mut self) {
-        let other_rows = self.files.iter().filter(|row| !is_online_text(row));
+        let other_rows = self.rows.iter().filter(|row| !is_online_text(row));
         let graded_students: BTreeSet<String> = other_rows.filter_map(|row| moodle_student(row)).collect();
 
-        for row in std::mem::take(&mut self.files) {
+        for row in std::mem::take(&mut self.rows) {
             let is_redundant =
                 is_online_text(&row) && moodle_student(&row).is_some_and(|student| graded_students.contains(&student));
             if is_redundant {
                 self.ungraded.insert(row, "online text of a student who has another row".to_string());
             } else {
-                self.files.push(row);
+                self.rows.push(row);
             }
         }
     }
@@ -176,7 +176,7 @@ fn read_without_output_dirs(path: &Path, is_output: &dyn Fn(&Path) -> bool) -> R
     let mut listing = DirListing::read(path)?;
     listing.dirs.retain(|dir| {
         let has_output = is_output(dir) || has_only_saved_pages(dir, is_output);
-        let is_output_dir = has_output && StudentDir::read(dir).is_empty();
+        let is_output_dir = has_output && StudentDir::read(dir).has_no_submission();
         !is_output_dir
     });
     Ok(listing)
@@ -194,7 +194,7 @@ fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
     let is_submission =
         |file: &&PathBuf| file.is_file() && (is_python_file(file) || lowercase_extension(file) == "zip");
     let mut rows: Vec<PathBuf> = listing.files.iter().filter(is_submission).cloned().collect();
-    if rows.is_empty() && listing.dirs.iter().all(|dir| StudentDir::read(dir).is_empty()) {
+    if rows.is_empty() && listing.dirs.iter().all(|dir| StudentDir::read(dir).has_no_submission()) {
         return None;
     }
 
@@ -221,7 +221,7 @@ fn why_file_has_no_row(file: &Path) -> String {
     if !file.is_file() {
         "not a regular file".to_string()
     } else if is_python_file(file) {
-        obstacle(file).unwrap_or("it does not contain request_vote".to_string())
+        why_unreadable(file).unwrap_or("it does not contain request_vote".to_string())
     } else {
         archive_notice(file).unwrap_or("its name does not end with .py".to_string())
     }
@@ -229,8 +229,8 @@ fn why_file_has_no_row(file: &Path) -> String {
 
 fn why_dir_has_no_row(dir: &Path) -> String {
     let contents = StudentDir::read(dir);
-    if let Some(obstacle) = contents.obstacles.first() {
-        obstacle.reason.clone()
+    if let Some(entry) = contents.unreadable_entries.first() {
+        entry.reason.clone()
     } else if contents.node_files.is_empty() {
         "no Python file in it contains request_vote".to_string()
     } else {
@@ -249,7 +249,9 @@ fn moodle_student(row: &Path) -> Option<String> {
 
 /// Returns true if the row is Moodle's online text, and has neither a Python file nor an archive attached.
 fn is_online_text(row: &Path) -> bool {
-    row.to_string_lossy().contains("_assignsubmission_onlinetext") && !is_python_file(row) && obstacle(row).is_none()
+    row.to_string_lossy().contains("_assignsubmission_onlinetext")
+        && !is_python_file(row)
+        && why_unreadable(row).is_none()
 }
 
 /// Lists up to [`MAX_LISTED_FILES`] of the files, with paths relative to `dir`.
