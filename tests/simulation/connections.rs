@@ -1,8 +1,8 @@
 //! Tells the simulated nodes when a connection to a peer opens or closes, as their network threads do in production.
 //!
-//! A node learns of a change only after a network delay. A connection leads to one *incarnation* of the peer, which is
-//! one of its processes, so even a quick restart of the peer closes it. `node` and `peer` are indexes into
-//! `World::nodes`.
+//! This module reports a change after a network delay, and only if `Profile::reports_connections` is set. A connection
+//! leads to one *incarnation* of the peer, which is one of its processes, so even a quick restart of the peer closes
+//! it. `node` and `peer` are indexes into `World::nodes`.
 
 use crate::event::PeerState;
 use crate::node::inbox::Incoming;

@@ -180,7 +180,7 @@ impl SimDisk {
         match mutant {
             Some(Mutant::IgnoresCommittedFile) if self.missing_entry().is_some() => return None,
             Some(Mutant::IgnoresCommittedCrc) => {
-                // Keep only the first line, which cuts off the checksum.
+                // Cut off the second line, which has the checksum of the first.
                 let first_newline = bytes.iter().position(|byte| *byte == b'\n')?;
                 bytes.truncate(first_newline + 1);
             }

@@ -183,7 +183,7 @@ impl SimDisk {
     /// Returns `None` unless all of these conditions hold:
     /// - All writes are synced.
     /// - The `committed` file is intact, and names the log's last entry.
-    /// - The last batch contains that entry, and no vote.
+    /// - The last batch contains that entry, and changes neither the term nor the vote.
     pub fn with_damaged_last_batch(&self, rng: &mut Random) -> Result<Option<(EntryId, SimDisk)>, Failure> {
         let Some(saved_commit) = self.saved_commit else { return Ok(None) };
         let last_committed = saved_commit.last;

@@ -104,7 +104,8 @@ impl World {
         Ok(())
     }
 
-    /// Starts or wakes `running_nodes`, and keeps all other nodes down. Ends all pauses and disk slowdowns.
+    /// Starts or wakes `running_nodes`, and keeps all other nodes down. Ends all pauses and disk slowdowns, and resets
+    /// each node's window to that of the profile.
     fn run_only(&mut self, running_nodes: &[usize]) {
         for i in 0..self.nodes.len() {
             let node = &mut self.nodes[i];

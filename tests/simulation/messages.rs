@@ -1,8 +1,8 @@
 //! Carries the messages between simulated nodes: checks and encodes each message, and later decodes and delivers it.
 //! `network.rs` decides whether and when it arrives.
 //!
-//! A node given as a `usize` is an index into `World::nodes`. Each disk has an id, which changes when a fault replaces
-//! the node's disk. A `Hello` is the handshake in which a node tells its peers its own id and the id of its disk.
+//! A node given as a `usize` is an index into `World::nodes`. Each disk has a fixed id, which shows whether a node's
+//! disk has been replaced. A `Hello` is the handshake in which a node tells its peers its own id and its disk's id.
 
 use std::rc::Rc;
 

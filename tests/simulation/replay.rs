@@ -159,7 +159,6 @@ impl World {
 
         let previously_applied = node.applied;
         node.applied = store.last_applied();
-        // Without `white_box`, the checker may use only what a user sees.
         if !disk.is_checkable() || !self.checker.white_box {
             return Ok(());
         }
