@@ -45,10 +45,20 @@ pub fn fail<T>(check: &str, details: String) -> Result<T, Failure> {
     Err(Failure { check: check.to_owned(), details })
 }
 
+/// Selects the checks that run.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub enum CheckMode {
+    /// Runs all checks, including those of the nodes' messages and internal state.
+    WhiteBox,
+    /// Checks only what a user sees: log output and replies to clients. The checker still reads the nodes' logs to
+    /// build its copy of the committed log, because it compares acknowledged writes with that copy.
+    #[default]
+    BlackBox,
+}
+
 #[derive(Default)]
 pub struct Checker {
-    /// If false, the checker uses only the information that a user has: log output and replies to clients.
-    pub white_box: bool,
+    mode: CheckMode,
     cluster_size: u64,
     audit: Audit,
     /// The highest index that each node has acknowledged in each term.
@@ -73,8 +83,12 @@ pub struct Checker {
 }
 
 impl Checker {
-    pub fn new(profile: &Profile, white_box: bool) -> Checker {
-        Checker { white_box, cluster_size: profile.size, ..Checker::default() }
+    pub fn new(profile: &Profile, mode: CheckMode) -> Checker {
+        Checker { mode, cluster_size: profile.size, ..Checker::default() }
+    }
+
+    pub fn is_white_box(&self) -> bool {
+        self.mode == CheckMode::WhiteBox
     }
 
     pub fn majority(&self) -> usize {
@@ -84,7 +98,7 @@ impl Checker {
     /// Checks that a node's identity includes all registrations up to `last_applied`, and no uncommitted ones. Skips an
     /// identity without a cluster id, because its disks may come from handshakes instead of the log.
     pub fn check_identity(&self, node: NodeId, last_applied: Index, identity: &Identity) -> CheckResult {
-        if !self.white_box || identity.cluster.is_none() {
+        if !self.is_white_box() || identity.cluster.is_none() {
             return Ok(());
         }
 
@@ -104,12 +118,12 @@ impl Checker {
 
     /// Checks a node's snapshot against the committed log.
     pub fn check_snapshot(&mut self, node: NodeId, meta: SnapshotMeta) -> CheckResult {
-        if self.white_box { self.snapshot_checker.check(node, meta, &self.committed_log) } else { Ok(()) }
+        if self.is_white_box() { self.snapshot_checker.check(node, meta, &self.committed_log) } else { Ok(()) }
     }
 
     /// Checks the state machine of a node that has applied all committed entries.
     pub fn check_store(&self, node: NodeId, store: &Store) -> CheckResult {
-        if self.white_box && *store != self.store {
+        if self.is_white_box() && *store != self.store {
             return fail("state machines equal", format!("{node} has {store:?}, expected {:?}", self.store));
         }
         Ok(())
@@ -117,7 +131,7 @@ impl Checker {
 
     /// Checks a line of a node's log output.
     pub fn check_event(&mut self, event: &Event) -> CheckResult {
-        if self.white_box
+        if self.is_white_box()
             && let EventKind::Replicated { last, on, .. } = &event.fact
         {
             let is_acked = self.highest_acks.get(&(*on, event.term)).is_some_and(|acked| *acked >= last.index);
@@ -171,7 +185,7 @@ impl Checker {
     /// Checks that one iteration of a node's main loop does not send too many messages. An iteration consists of Raft
     /// steps, and each step may send at most one AppendEntries to each follower.
     pub fn check_iteration(&self, node: NodeId, input_count: usize, operations: &VecDeque<Operation>) -> CheckResult {
-        if !self.white_box {
+        if !self.is_white_box() {
             return Ok(());
         }
 
@@ -180,7 +194,7 @@ impl Checker {
         for operation in operations {
             match operation {
                 Operation::EndOfStep => recipients.clear(),
-                Operation::Send(to, Message { body: Body::AppendEntries { .. }, .. }, _) => {
+                Operation::Send { to, message: Message { body: Body::AppendEntries { .. }, .. }, .. } => {
                     if recipients.contains(to) {
                         return fail("one AppendEntries", format!("{node} sends {to} two AppendEntries in a step"));
                     }
@@ -191,7 +205,7 @@ impl Checker {
         }
 
         // Allow one reply per input, plus three messages per node.
-        let message_count = operations.iter().filter(|operation| matches!(operation, Operation::Send(..))).count();
+        let message_count = operations.iter().filter(|operation| matches!(operation, Operation::Send { .. })).count();
         if message_count > input_count + 3 * self.cluster_size as usize {
             return fail("bounded queues", format!("{node} sends {message_count} messages for {input_count} inputs"));
         }
@@ -201,7 +215,7 @@ impl Checker {
     /// Checks that the commit index has not fallen below `old_index`. If a leader has advanced its commit index, checks
     /// that the new index is at an entry of the leader's term (§5.4.2).
     pub fn check_commit_index(&self, node: NodeId, old_index: Index, raft: &Raft) -> CheckResult {
-        if !self.white_box {
+        if !self.is_white_box() {
             return Ok(());
         }
 
@@ -233,7 +247,7 @@ impl Checker {
         role: Role,
         disks: &[SimDisk],
     ) -> CheckResult {
-        if !self.white_box {
+        if !self.is_white_box() {
             return Ok(());
         }
 
@@ -346,7 +360,7 @@ impl Checker {
         let first_index = span.first.index.max(raft.log().base().index + 1);
         for entry in raft.log().range(first_index, span.last.index) {
             self.record_commit(node, entry, disks)?;
-            if self.white_box && disk.durable.entry(entry.id.index) != Some(entry) {
+            if self.is_white_box() && disk.durable.entry(entry.id.index) != Some(entry) {
                 let details = format!("{node} applies {}, which is not on its disk", entry.id);
                 return fail("message before its record", details);
             }
@@ -354,7 +368,7 @@ impl Checker {
 
         let last_save_attempt = disk.unsaved_commit.or(disk.saved_commit);
         let has_tried_to_save = last_save_attempt.is_some_and(|attempt| attempt.last.index >= span.last.index);
-        if self.white_box && !has_tried_to_save {
+        if self.is_white_box() && !has_tried_to_save {
             let details = format!("{node} commits {}, but has saved {:?}", span.last, disk.saved_commit);
             return fail("commit is saved", details);
         }
@@ -368,7 +382,7 @@ impl Checker {
             self.record_commit(node, entry, disks)?;
         }
 
-        if self.white_box && !disk_of(node, disks).durable.has(last) {
+        if self.is_white_box() && !disk_of(node, disks).durable.has(last) {
             return fail("saved commit is durable", format!("{node} saves {last} as committed, but it is not durable"));
         }
         Ok(())
@@ -396,14 +410,14 @@ impl Checker {
     fn record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
         let position = entry.id.index as usize - 1;
         if let Some(committed_entry) = self.committed_log.get(position) {
-            if self.white_box && committed_entry != entry {
+            if self.is_white_box() && committed_entry != entry {
                 let details = format!("{node} commits {}, but {} is committed", entry.id, committed_entry.id);
                 return fail("one history", details);
             }
             return Ok(());
         }
 
-        if self.white_box {
+        if self.is_white_box() {
             let copy_count = self.disk_tracker.count_copies(entry, disks);
             if copy_count < self.majority() {
                 let details =
@@ -457,7 +471,7 @@ impl Checker {
 
     /// Checks that a read has returned the state after applying the log up to `last_index`.
     pub fn check_read(&self, read: &PendingRead, last_index: Index, result: &ReadResult) -> CheckResult {
-        if !self.white_box {
+        if !self.is_white_box() {
             return Ok(());
         }
 

@@ -15,6 +15,7 @@ use std::ops::RangeInclusive;
 use super::bugs::Mutant;
 use super::checker::CheckResult;
 use super::disk::SimDisk;
+use super::disk_recovery::DamagedCopy;
 use super::profile::{Fault, Profile, pick};
 use super::run::{Outcome, RunOptions, run_seeds, run_with_liveness_check};
 use super::trace::Trace;
@@ -42,7 +43,7 @@ pub fn run(seed: u64, options: RunOptions) -> Outcome {
     profile.faults.extend(vec![Fault::DamageCommittedFile; weight.div_ceil(3)]);
     profile.transient_error_rate = pick(&mut rng, &[0, 0, 100, 700]);
 
-    let world = World::with_profile(rng, profile, options.mutant, options.white_box, Trace::new(options.verbose));
+    let world = World::with_profile(rng, profile, options.mutant, options.check_mode, Trace::new(options.verbose));
     run_with_liveness_check(seed, options, world)
 }
 
@@ -78,9 +79,10 @@ impl World {
         }
 
         let node_index = pick(&mut self.rng, &all_nodes);
-        let Some((last_lost, damaged_disk)) = self.disks[node_index].with_damaged_last_batch(&mut self.rng)? else {
+        let Some(damaged_copy) = self.disks[node_index].with_damaged_last_batch(&mut self.rng)? else {
             return Ok(());
         };
+        let DamagedCopy { disk: damaged_disk, last_lost } = damaged_copy;
         let damage = Damage::new(self.nodes[node_index].id, &self.disks[node_index], &damaged_disk, last_lost);
         self.checker.injected_damage.push(damage);
 

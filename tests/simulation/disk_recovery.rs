@@ -175,16 +175,22 @@ impl SimDisk {
     }
 }
 
+/// A copy of a disk whose last batch is damaged.
+pub struct DamagedCopy {
+    pub disk: SimDisk,
+    /// The last committed entry of the original disk. The copy has lost it.
+    pub last_lost: EntryId,
+}
+
 // Damage to synced data, for the tests in `damage.rs`.
 impl SimDisk {
-    /// Copies this disk, and damages the copy's last batch by a bit flip or a truncation. Returns the id of the last
-    /// committed entry, which the copy has lost, and the copy.
+    /// Copies this disk, and damages the copy's last batch by a bit flip or a truncation.
     ///
     /// Returns `None` unless all of these conditions hold:
     /// - All writes are synced.
     /// - The `committed` file is intact, and names the log's last entry.
     /// - The last batch contains that entry, and changes neither the term nor the vote.
-    pub fn with_damaged_last_batch(&self, rng: &mut Random) -> Result<Option<(EntryId, SimDisk)>, Failure> {
+    pub fn with_damaged_last_batch(&self, rng: &mut Random) -> Result<Option<DamagedCopy>, Failure> {
         let Some(saved_commit) = self.saved_commit else { return Ok(None) };
         let last_committed = saved_commit.last;
         let is_synced = self.pending_records().next().is_none() && self.renamed_snapshot.is_none();
@@ -213,7 +219,7 @@ impl SimDisk {
         let has_kept_term = damaged.durable.current_term == self.durable.current_term;
         let has_kept_vote = damaged.durable.voted_for == self.durable.voted_for;
         if has_kept_term && has_kept_vote && damaged.missing_entry().is_some() {
-            Ok(Some((last_committed, damaged)))
+            Ok(Some(DamagedCopy { disk: damaged, last_lost: last_committed }))
         } else {
             Ok(None)
         }

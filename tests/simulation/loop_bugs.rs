@@ -11,7 +11,7 @@ use crate::disk::DiskError;
 use crate::node::inbox::Incoming;
 use crate::node::raft_loop::RaftLoop;
 use crate::node::raft_loop::replica::Replica;
-use crate::types::message::{Body, Message};
+use crate::types::message::Body;
 use crate::types::{Record, Role};
 
 /// Runs one iteration of the loop with `bug` injected. Bugs that corrupt Raft's state are delegated to `planted.rs`.
@@ -37,17 +37,21 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
 
     for operation in &mut operations {
         match (bug, operation) {
-            (Mutant::AckOwnLastIndex, Operation::Send(_, Message { body: Body::Matched { index, .. }, .. }, _)) => {
-                *index = raft.log().last().index;
+            (Mutant::AckOwnLastIndex, Operation::Send { message, .. }) => {
+                if let Body::Matched { index, .. } = &mut message.body {
+                    *index = raft.log().last().index;
+                }
             }
             // For this bug, `skip_operations` removes the leader's sync. Perform it late instead, when the next sync
-            // starts. `SyncStatus(Some(_))` marks the start of a sync.
-            (Mutant::UnsyncedSelfAck, operation @ Operation::SyncStatus(Some(_))) => *operation = Operation::Sync,
-            (Mutant::RotationDropsEntries, Operation::Rotate(opening_records)) => {
+            // starts. `SetSyncStatus` marks the start of a sync.
+            (Mutant::UnsyncedSelfAck, operation @ Operation::SetSyncStatus(_)) => *operation = Operation::Sync,
+            (Mutant::RotationDropsEntries, Operation::Rotate { opening_records }) => {
                 opening_records.retain(|record| !matches!(record, Record::Entry(_)));
             }
             // This write installs a snapshot. Put the old state machine back, as if the snapshot had not been loaded.
-            (Mutant::InstallNotLoaded, Operation::Write(_, Some(_))) => *store = old_store.clone().unwrap_or_default(),
+            (Mutant::InstallNotLoaded, Operation::Write { snapshot: Some(_), .. }) => {
+                *store = old_store.clone().unwrap_or_default()
+            }
             _ => {}
         }
     }
@@ -59,7 +63,7 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
 /// Moves the operations that `bug` performs too early to the front of the step, before the sync.
 fn reorder_operations(bug: Mutant, step: &mut [Operation]) {
     let is_early = |operation: &Operation| match bug {
-        Mutant::SpeaksBeforeSync => matches!(operation, Operation::Send(..)),
+        Mutant::SpeaksBeforeSync => matches!(operation, Operation::Send { .. }),
         Mutant::CommittedBeforeSync => matches!(operation, Operation::SaveCommit(_)),
         _ => false,
     };
@@ -74,7 +78,7 @@ fn skip_operations(bug: Mutant, step: &mut [Operation], role: Role) {
 
     for operation in step {
         let is_skipped = match (bug, &operation) {
-            (Mutant::VoteNotWritten, Operation::Write(..)) => writes_vote,
+            (Mutant::VoteNotWritten, Operation::Write { .. }) => writes_vote,
             (Mutant::DoubleVoteRestart, Operation::Sync) => writes_vote,
             (Mutant::UnsyncedSelfAck, Operation::Sync) => role == Role::Leader && writes_entries,
             (Mutant::CommittedNotWritten, Operation::SaveCommit(_)) => true,
@@ -89,5 +93,5 @@ fn skip_operations(bug: Mutant, step: &mut [Operation], role: Role) {
 
 /// Returns true if the step has a write whose records all satisfy `is_kind`.
 fn has_write_of_only(step: &[Operation], is_kind: fn(&Record) -> bool) -> bool {
-    step.iter().any(|operation| matches!(operation, Operation::Write(records, _) if records.iter().all(is_kind)))
+    step.iter().any(|operation| matches!(operation, Operation::Write { records, .. } if records.iter().all(is_kind)))
 }

@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::checker::CheckMode;
 use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
 use super::trace::Trace;
 use super::world::World;
@@ -34,8 +35,7 @@ fn idle_cluster(seed: u64) -> (World, usize) {
         ..base
     };
 
-    let white_box = true;
-    let mut world = World::with_profile(rng, profile, None, white_box, Trace::unbounded());
+    let mut world = World::with_profile(rng, profile, None, CheckMode::WhiteBox, Trace::unbounded());
     world.workload.stopped = true;
     // This client sends no requests. `run_for` only uses its wake-up event as a timer.
     world.add_production_client();

@@ -444,7 +444,7 @@ impl World {
             return Ok(());
         }
 
-        let reply_to = ReplyTo::ProductionClient(socket, sequence_number);
+        let reply_to = ReplyTo::ProductionClient { socket, sequence_number };
         let goes_to_raft_loop = match request {
             Request::Disk => false,
             Request::Status | Request::Session => node.paused_until <= self.now && node.is_idle(self.now),

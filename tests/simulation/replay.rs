@@ -10,6 +10,7 @@
 //! node.
 
 use super::checker::{CheckResult, fail};
+use super::copies::SavedCommitTerm;
 use super::io::Operation;
 use super::profile::{chance_per_mille, to_production_time};
 use super::workload::is_refusal;
@@ -23,7 +24,8 @@ impl World {
     /// Performs the node's recorded operations in order, until an operation blocks or the node crashes.
     pub fn replay_io(&mut self, node_index: usize) -> CheckResult {
         while let Some(operation) = self.take_next_operation(node_index) {
-            let is_io_call = !matches!(operation, Operation::EndOfStep | Operation::SyncStatus(_));
+            let is_io_call =
+                !matches!(operation, Operation::EndOfStep | Operation::SetSyncStatus(_) | Operation::ClearSyncStatus);
             if is_io_call && chance_per_mille(&mut self.rng, self.profile.mid_iteration_crash_rate) {
                 self.crash(node_index, "killed between two operations");
                 return Ok(());
@@ -47,17 +49,19 @@ impl World {
         let disk = &mut self.disks[node_index];
 
         match operation {
-            Operation::Send(to, message, target_disk) => self.send_message(node_index, to, &message, target_disk)?,
+            Operation::Send { to, message, target_disk } => self.send_message(node_index, to, &message, target_disk)?,
             // Drop results that come from another cluster's data, because the checker cannot validate them.
-            Operation::Reply(_, reply_lines) if disk.is_foreign && !reply_lines.iter().all(is_refusal) => {}
-            Operation::Reply(to, reply_lines) => self.send_reply(to, reply_lines),
+            Operation::Reply { reply_lines, .. } if disk.is_foreign && !reply_lines.iter().all(is_refusal) => {}
+            Operation::Reply { to, reply_lines } => self.send_reply(to, reply_lines),
             Operation::Print(_) if disk.is_foreign => {}
             Operation::Print(event) => self.check_and_trace_event(node_index, event)?,
-            Operation::SyncStatus(Some(status)) => node.sync.begin(to_production_time(self.now), *status),
-            Operation::SyncStatus(None) => _ = node.sync.end(to_production_time(self.now)),
+            Operation::SetSyncStatus(status) => node.sync.begin(to_production_time(self.now), *status),
+            Operation::ClearSyncStatus => {
+                node.sync.end(to_production_time(self.now));
+            }
             Operation::EndOfStep | Operation::Wait(0) => {}
-            Operation::Write(records, _) => self.check_and_write(node_index, &records)?,
-            Operation::Rotate(opening_records) => disk.rotate(opening_records)?,
+            Operation::Write { records, .. } => self.check_and_write(node_index, &records)?,
+            Operation::Rotate { opening_records } => disk.rotate(opening_records)?,
             Operation::Wait(duration) => {
                 node.is_blocked = true;
                 self.schedule_task(duration, node_index, NodeTask::FinishSync);
@@ -100,7 +104,7 @@ impl World {
         disk.unsaved_commit = None;
 
         if disk.is_from_backup {
-            self.saved_commit_terms.insert((log_end.last.term, node_index));
+            self.saved_commit_terms.insert(SavedCommitTerm { term: log_end.last.term, node_index });
         }
         if disk.is_checkable()
             && let Some(raft) = self.nodes[node_index].raft()
@@ -159,7 +163,7 @@ impl World {
 
         let previously_applied = node.applied;
         node.applied = store.last_applied();
-        if !disk.is_checkable() || !self.checker.white_box {
+        if !disk.is_checkable() || !self.checker.is_white_box() {
             return Ok(());
         }
 
