@@ -27,6 +27,7 @@ use super::damage::Damage;
 use super::disk::SimDisk;
 use super::disk_tracker::{DiskTracker, SnapshotChecker};
 use super::io::Operation;
+use super::node::to_node_index;
 use super::profile::Profile;
 use super::reads::{KeyVersions, PendingRead, ReadResult};
 
@@ -506,7 +507,7 @@ fn check_sent_entries(node: NodeId, prev: EntryId, entries: &[Entry], disk: &Sim
 }
 
 fn disk_of(node: NodeId, disks: &[SimDisk]) -> &SimDisk {
-    &disks[node.0 as usize - 1]
+    &disks[to_node_index(node)]
 }
 
 /// Returns true if `other` adds nothing to `identity`: no cluster id, and no newer registration.

@@ -13,6 +13,7 @@ use crate::types::{DiskId, Entry, Index, NodeId, Persistent, SnapshotMeta, Term}
 
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;
+use super::node::to_node_id;
 
 /// The term in which a node's first disk counts as admitted. It is lower than the term of any election.
 const FROM_THE_START: Term = 0;
@@ -37,9 +38,9 @@ pub struct DiskTracker {
 
 impl DiskTracker {
     pub fn register_initial_disks(&mut self, disks: &[SimDisk]) {
-        for (disk, node) in disks.iter().zip((1..).map(NodeId)) {
+        for (node_index, disk) in disks.iter().enumerate() {
             self.admitted_in_term.insert(disk.id, FROM_THE_START);
-            self.trusted_disks.insert(node, disk.id);
+            self.trusted_disks.insert(to_node_id(node_index), disk.id);
         }
     }
 
@@ -55,7 +56,7 @@ impl DiskTracker {
 
     /// Returns the indexes of the nodes whose current disk is not trusted.
     pub fn untrusted_nodes(&self, disks: &[SimDisk]) -> Vec<usize> {
-        let is_trusted = |i: usize| self.trusted_disks.get(&NodeId(i as u64 + 1)) == Some(&disks[i].id);
+        let is_trusted = |i: usize| self.trusted_disks.get(&to_node_id(i)) == Some(&disks[i].id);
         (0..disks.len()).filter(|&i| !is_trusted(i)).collect()
     }
 
@@ -98,8 +99,8 @@ impl DiskTracker {
         let has_entry = |log: &Persistent| log.entry(entry.id.index) == Some(entry);
 
         let mut count = 0;
-        for (current_disk, node) in disks.iter().zip((1..).map(NodeId)) {
-            let Some(trusted_id) = self.trusted_disks.get(&node) else { continue };
+        for (node_index, current_disk) in disks.iter().enumerate() {
+            let Some(trusted_id) = self.trusted_disks.get(&to_node_id(node_index)) else { continue };
             let is_on_current_disk = current_disk.id == *trusted_id && has_entry(&current_disk.durable);
             let is_on_removed_disk = self.removed_disks.get(trusted_id).is_some_and(has_entry);
             if is_on_current_disk || is_on_removed_disk {

@@ -14,6 +14,7 @@ use crate::types::{DiskId, EntryId, Hello, NodeId, Role};
 use crate::wire::{self, peer};
 
 use super::checker::{CheckResult, fail};
+use super::node::to_node_index;
 use super::profile::chance_per_mille;
 use super::world::{SimEvent, World};
 
@@ -73,7 +74,7 @@ impl World {
 
         for network_delay in delivery_delays {
             let packet = Packet { from: self.disks[from].hello(), target_disk, line: line.clone() };
-            self.schedule(network_delay, SimEvent::DeliverPacket { to: to.0 as usize - 1, packet });
+            self.schedule(network_delay, SimEvent::DeliverPacket { to: to_node_index(to), packet });
         }
         Ok(())
     }
@@ -124,7 +125,7 @@ impl World {
 
         // If the sender has lost its disk since it sent the message, then its old process has ended. Deliver the
         // message, and then report that the connection has closed.
-        let has_sender_lost_disk = self.disks[sender.0 as usize - 1].id != packet.from.disk.id;
+        let has_sender_lost_disk = self.disks[to_node_index(sender)].id != packet.from.disk.id;
         if has_sender_lost_disk {
             self.nodes[to].queue(item);
             self.nodes[to].queue(Incoming::Input(Input::HungUp { peer: sender }));

@@ -8,6 +8,7 @@ use std::ops::Range;
 use crate::text::random::Random;
 use crate::types::NodeId;
 
+use super::node::to_node_index;
 use super::profile::{Micros, Profile, between, chance_per_mille, pick};
 
 /// The maximum number of messages in flight on one link. Further messages are dropped, to imitate a full send queue.
@@ -49,7 +50,7 @@ impl Network {
     }
 
     pub fn link_index(&self, from: NodeId, to: NodeId) -> usize {
-        (from.0 as usize - 1) * self.size + to.0 as usize - 1
+        to_node_index(from) * self.size + to_node_index(to)
     }
 
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {

@@ -30,6 +30,7 @@ use crate::wire::client::{Answer, NodeStatus, Request};
 use super::bugs::Mutant;
 use super::checker::{CheckResult, fail};
 use super::long_lived::LongRunningCommand;
+use super::node::to_node_id;
 use super::profile::{MS, Micros, between, chance_per_mille, from_production_time, to_production_time};
 use super::reads::{PendingRead, ReadResult};
 use super::workload::PendingWrite;
@@ -392,7 +393,10 @@ impl World {
         for event in requests {
             let ClientEvent::Request { socket, request, .. } = &event else { continue };
             if self.trace.verbose {
-                self.note(format!("production client {client_index} sends to node_{}: {request:?}", socket.node + 1));
+                self.note(format!(
+                    "production client {client_index} sends to {}: {request:?}",
+                    to_node_id(socket.node)
+                ));
             }
             if request.is_change() && self.production_clients[client_index].long_command.is_none() {
                 self.check_sent_once(client_index, *socket)?;

@@ -21,6 +21,7 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 
 use super::checker::{CheckResult, Checker, fail};
 use super::network::random_delay;
+use super::node::to_node_index;
 use super::profile::{Micros, Profile, chance_per_mille, pick};
 use super::reads::{PendingRead, ReadChecker, ReadResult};
 
@@ -408,7 +409,7 @@ impl Workload {
         }
 
         if let Answer::Redirect { leader, .. } = refusal {
-            client.target_node = leader.0 as usize - 1;
+            client.target_node = to_node_index(*leader);
         } else if position == 0 {
             // Move to the next node only when the oldest pending write is refused. Otherwise several writes that were
             // refused together would each advance the target.
@@ -426,7 +427,7 @@ impl Workload {
         let client = &mut self.clients[client_index];
         if client.pending_writes.is_empty() {
             client.target_node = match refusal {
-                Answer::Redirect { leader, .. } => leader.0 as usize - 1,
+                Answer::Redirect { leader, .. } => to_node_index(*leader),
                 _ => (client.target_node + 1) % self.node_count,
             };
         }
