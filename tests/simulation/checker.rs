@@ -108,7 +108,9 @@ impl Checker {
             None => Identity::default(),
         };
         let max_identity = self.store.identity();
-        if !includes(identity, &min_identity) || !includes(max_identity, identity) {
+        let is_behind_log = is_ahead_of(&min_identity, identity);
+        let is_ahead_of_log = is_ahead_of(identity, max_identity);
+        if is_behind_log || is_ahead_of_log {
             let details = format!(
                 "{node} has {identity:?} at index {last_applied}, expected {min_identity:?} to {max_identity:?}"
             );
@@ -131,7 +133,7 @@ impl Checker {
     }
 
     /// Checks a line of a node's log output.
-    pub fn check_event(&mut self, event: &Event) -> CheckResult {
+    pub fn check_and_record_event(&mut self, event: &Event) -> CheckResult {
         if self.is_white_box()
             && let EventKind::Replicated { last, on, .. } = &event.fact
         {
@@ -240,7 +242,7 @@ impl Checker {
 
     /// Checks that the sender has synced the term, vote or entries that its message reports (design rule 3 in
     /// `src/lib.rs`).
-    pub fn check_sent_message(
+    pub fn check_and_record_sent_message(
         &mut self,
         node: NodeId,
         to: NodeId,
@@ -268,30 +270,30 @@ impl Checker {
                     let details = format!("{node} requests votes with {last}, but its disk ends at {last_durable}");
                     return fail("message before its record", details);
                 }
-                self.check_vote(node, message.term, node, disk)
+                self.check_and_record_vote(node, message.term, node, disk)
             }
-            Body::RequestVoteReply { granted: true } => self.check_vote(node, message.term, to, disk),
+            Body::RequestVoteReply { granted: true } => self.check_and_record_vote(node, message.term, to, disk),
             Body::AppendEntries { prev, commit, entries, .. } => {
-                self.check_leadership(node, message.term, disk)?;
+                self.check_and_record_leadership(node, message.term, disk)?;
                 check_sent_entries(node, *prev, entries, disk)?;
-                self.check_sent_commit_index(node, *commit, disks)
+                self.check_and_record_sent_commit_index(node, *commit, disks)
             }
-            Body::Matched { index, .. } => self.check_ack(node, to, message.term, *index, disks),
+            Body::Matched { index, .. } => self.check_and_record_ack(node, to, message.term, *index, disks),
             _ => Ok(()),
         }
     }
 
-    fn check_vote(&mut self, node: NodeId, term: Term, candidate: NodeId, disk: &SimDisk) -> CheckResult {
+    fn check_and_record_vote(&mut self, node: NodeId, term: Term, candidate: NodeId, disk: &SimDisk) -> CheckResult {
         if disk.durable.voted_for != Some(candidate) {
             let details =
                 format!("{node} votes for {candidate} in t{term}, but its disk has {:?}", disk.durable.voted_for);
             return fail("message before its record", details);
         }
-        self.disk_tracker.record_vote(node, disk.id, term, candidate)
+        self.disk_tracker.check_and_record_vote(node, disk.id, term, candidate)
     }
 
     /// Checks that the sender of an AppendEntries was elected by a majority, and is the only leader of its term.
-    fn check_leadership(&mut self, node: NodeId, term: Term, disk: &SimDisk) -> CheckResult {
+    fn check_and_record_leadership(&mut self, node: NodeId, term: Term, disk: &SimDisk) -> CheckResult {
         if let Some(leader) = self.leaders.get(&term) {
             if *leader != (node, disk.id) {
                 return fail("elected by a majority", format!("{node} leads t{term}, and so does {leader:?}"));
@@ -300,7 +302,7 @@ impl Checker {
         }
 
         let has_own_vote = disk.durable.voted_for == Some(node) && self.disk_tracker.is_vote_valid(disk.id, term);
-        let votes = usize::from(has_own_vote) + self.disk_tracker.votes_for(node, term);
+        let votes = usize::from(has_own_vote) + self.disk_tracker.peer_votes_for(node, term);
         if votes < self.majority() {
             return fail("elected by a majority", format!("{node} leads t{term} with {votes} valid votes"));
         }
@@ -309,22 +311,29 @@ impl Checker {
     }
 
     /// Checks and records the new commits that the `commit` index of an AppendEntries announces.
-    fn check_sent_commit_index(&mut self, node: NodeId, commit: Index, disks: &[SimDisk]) -> CheckResult {
+    fn check_and_record_sent_commit_index(&mut self, node: NodeId, commit: Index, disks: &[SimDisk]) -> CheckResult {
         let disk = disk_of(node, disks);
         let new_indexes = self.first_uncommitted_index()..=commit;
-        let new_entries: Option<Vec<&Entry>> = new_indexes.map(|index| disk.entry(index)).collect();
+        let new_entries: Option<Vec<&Entry>> = new_indexes.map(|index| disk.durable_or_pending_entry(index)).collect();
         let Some(new_entries) = new_entries else {
             return fail("commit by majority", format!("{node} sends commit index {commit}, beyond its log"));
         };
 
         for entry in new_entries {
-            self.record_commit(node, entry, disks)?;
+            self.check_and_record_commit(node, entry, disks)?;
         }
         Ok(())
     }
 
     /// Checks that the follower's durable log matches the leader's log at the acknowledged `index`.
-    fn check_ack(&mut self, node: NodeId, leader: NodeId, term: Term, index: Index, disks: &[SimDisk]) -> CheckResult {
+    fn check_and_record_ack(
+        &mut self,
+        node: NodeId,
+        leader: NodeId,
+        term: Term,
+        index: Index,
+        disks: &[SimDisk],
+    ) -> CheckResult {
         let durable = &disk_of(node, disks).durable;
         if index > durable.last().index {
             let details = format!("{node} acknowledges {index}, but its disk ends at {}", durable.last());
@@ -340,7 +349,7 @@ impl Checker {
             return Ok(());
         }
         let Some(follower_entry) = durable.entry(index) else { return Ok(()) };
-        let Some(leader_entry) = leader_disk.entry(index) else { return Ok(()) };
+        let Some(leader_entry) = leader_disk.durable_or_pending_entry(index) else { return Ok(()) };
 
         // Ignore an entry of a later term. The leader may have lost its unsynced entries in a crash, and may now be
         // writing a newer leader's entry at this index.
@@ -353,21 +362,21 @@ impl Checker {
 
     /// Checks the entries that a COMMIT log line reports. They must be on the node's disk. The node must also have
     /// saved their commit in its `committed` file, or have tried to and failed.
-    pub fn check_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
+    pub fn check_and_record_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let disk = disk_of(node, disks);
 
         // Skip the entries that a snapshot has replaced.
         let first_index = span.first.index.max(raft.log().base().index + 1);
         for entry in raft.log().range(first_index, span.last.index) {
-            self.record_commit(node, entry, disks)?;
+            self.check_and_record_commit(node, entry, disks)?;
             if self.is_white_box() && disk.durable.entry(entry.id.index) != Some(entry) {
                 let details = format!("{node} applies {}, which is not on its disk", entry.id);
                 return fail("message before its record", details);
             }
         }
 
-        let last_save_attempt = disk.unsaved_commit.or(disk.saved_commit);
+        let last_save_attempt = disk.failed_commit_save.or(disk.saved_commit);
         let has_tried_to_save = last_save_attempt.is_some_and(|attempt| attempt.last.index >= span.last.index);
         if self.is_white_box() && !has_tried_to_save {
             let details = format!("{node} commits {}, but has saved {:?}", span.last, disk.saved_commit);
@@ -377,10 +386,10 @@ impl Checker {
     }
 
     /// Checks a write of the `committed` file. The saved entry, `last`, must already be in the durable log.
-    pub fn check_saved_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
+    pub fn check_and_record_saved_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         for entry in raft.log().range(self.first_uncommitted_index(), last.index) {
-            self.record_commit(node, entry, disks)?;
+            self.check_and_record_commit(node, entry, disks)?;
         }
 
         if self.is_white_box() && !disk_of(node, disks).durable.has(last) {
@@ -395,8 +404,8 @@ impl Checker {
     pub fn on_identity_write(&mut self, raft: &Raft, identity: &Identity, disks: &[SimDisk]) -> CheckResult {
         // Record entries until the reference state machine has caught up with `identity`.
         for entry in raft.log().range(self.first_uncommitted_index(), raft.commit_index()) {
-            if identity.cluster.is_some() && !includes(self.store.identity(), identity) {
-                self.record_commit(raft.hello().node, entry, disks)?;
+            if identity.cluster.is_some() && is_ahead_of(identity, self.store.identity()) {
+                self.check_and_record_commit(raft.hello().node, entry, disks)?;
             }
         }
         Ok(())
@@ -408,7 +417,7 @@ impl Checker {
 
     /// Records a committed entry. Checks that all nodes commit the same entry at its index, and that a new entry is on
     /// a majority of the trusted disks.
-    fn record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
+    fn check_and_record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
         let position = entry.id.index as usize - 1;
         if let Some(committed_entry) = self.committed_log.get(position) {
             if self.is_white_box() && committed_entry != entry {
@@ -499,7 +508,7 @@ fn check_sent_entries(node: NodeId, prev: EntryId, entries: &[Entry], disk: &Sim
         return fail("bounded queues", format!("{node} sends {} entries at once", entries.len()));
     }
 
-    let is_on_disk = |entry: &Entry| disk.entry(entry.id.index) == Some(entry);
+    let is_on_disk = |entry: &Entry| disk.durable_or_pending_entry(entry.id.index) == Some(entry);
     if !disk.is_valid_prev(prev) || !entries.iter().all(is_on_disk) {
         return fail("sends its own log", format!("{node} sends entries after {prev} that it does not have"));
     }
@@ -510,9 +519,9 @@ fn disk_of(node: NodeId, disks: &[SimDisk]) -> &SimDisk {
     &disks[to_node_index(node)]
 }
 
-/// Returns true if `other` adds nothing to `identity`: no cluster id, and no newer registration.
-fn includes(identity: &Identity, other: &Identity) -> bool {
-    identity.merged(other) == *identity
+/// Returns true if `identity` adds something to `other`: a cluster id, or a newer registration.
+fn is_ahead_of(identity: &Identity, other: &Identity) -> bool {
+    other.merged(identity) != *other
 }
 
 /// Returns the strings that a command writes. Simulated clients never use a string in two different writes.

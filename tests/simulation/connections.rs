@@ -15,7 +15,7 @@ use super::world::{SimEvent, World};
 impl World {
     /// Schedules an `UpdateConnection` event wherever a node's view of a connection is out of date. Call this after a
     /// node crashes or starts, and after links are cut or healed.
-    pub fn refresh_connections(&mut self) {
+    pub fn schedule_connection_updates(&mut self) {
         if !self.profile.reports_connections {
             return;
         }
@@ -40,24 +40,24 @@ impl World {
             return Ok(());
         }
 
-        // `queue` bypasses the inbox limit. In production these inputs are never dropped, because the thread that
-        // reports them blocks until the inbox has room.
+        // `push_to_inbox` bypasses the inbox limit. In production these inputs are never dropped, because the thread
+        // that reports them blocks until the inbox has room.
         if old_incarnation.is_some() {
-            self.queue_peer_state(node, peer, PeerState::Lost);
+            self.push_peer_state(node, peer, PeerState::Lost);
         }
         if new_incarnation.is_some() {
             let hello = self.disks[peer].hello();
-            self.nodes[node].queue(Incoming::Input(Input::Hello { hello }));
-            self.queue_peer_state(node, peer, PeerState::Connected);
+            self.nodes[node].push_to_inbox(Incoming::Input(Input::Hello { hello }));
+            self.push_peer_state(node, peer, PeerState::Connected);
         } else {
-            self.queue_peer_state(node, peer, PeerState::Offline);
+            self.push_peer_state(node, peer, PeerState::Offline);
         }
         self.poll_node(node)
     }
 
-    fn queue_peer_state(&mut self, node: usize, peer: usize, state: PeerState) {
+    fn push_peer_state(&mut self, node: usize, peer: usize, state: PeerState) {
         let input = Input::Peer { peer: self.nodes[peer].id, state, why: "simulated".to_owned().into() };
-        self.nodes[node].queue(Incoming::Input(input));
+        self.nodes[node].push_to_inbox(Incoming::Input(input));
     }
 
     /// Returns the peer's incarnation if the peer is up and neither direction between the two nodes is cut.

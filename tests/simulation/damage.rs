@@ -54,7 +54,7 @@ impl World {
         let node_index = self.random_node();
         let disk = &self.disks[node_index];
         let Some(saved_commit) = disk.saved_commit else { return };
-        if disk.missing_entry().is_some() {
+        if disk.missing_committed_entry().is_some() {
             return;
         }
 
@@ -74,7 +74,7 @@ impl World {
     /// crashes all other nodes, so that the lost entries must survive an election.
     pub fn damage_last_batch(&mut self) -> CheckResult {
         let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
-        if all_nodes.len() == 1 || !self.is_safe_to_lose_disk(&all_nodes) {
+        if all_nodes.len() == 1 || !self.are_ready_for_disk_loss(&all_nodes) {
             return Ok(());
         }
 
@@ -109,7 +109,7 @@ impl World {
             // The entries before a log's base are in the snapshot.
             disks.iter().any(|disk| disk.durable.has(id) || disk.durable.base.index > id.index)
         };
-        disks.iter().filter_map(|disk| disk.missing_entry()).all(is_on_some_disk)
+        disks.iter().filter_map(|disk| disk.missing_committed_entry()).all(is_on_some_disk)
     }
 }
 
@@ -173,14 +173,14 @@ impl Damage {
 impl SimDisk {
     /// Reads the `committed` file at startup, with the production parser. `mutant` is the deliberate bug of this run.
     pub fn read_committed_file(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
-        self.unsaved_commit = None;
+        self.failed_commit_save = None;
         let mut bytes = match &self.damaged_committed_file {
             Some(damaged_bytes) => damaged_bytes.clone(),
             None => committed::encode(self.saved_commit?).into_bytes(),
         };
 
         match mutant {
-            Some(Mutant::IgnoresCommittedFile) if self.missing_entry().is_some() => return None,
+            Some(Mutant::IgnoresCommittedFile) if self.missing_committed_entry().is_some() => return None,
             Some(Mutant::IgnoresCommittedCrc) => {
                 // Cut off the second line, which has the checksum of the first.
                 let first_newline = bytes.iter().position(|byte| *byte == b'\n')?;

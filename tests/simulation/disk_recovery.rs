@@ -87,7 +87,7 @@ impl SimDisk {
     /// writes.
     pub fn recover(&mut self) -> Result<RecoveredState, Failure> {
         let DiskContents { store, recovered } = self.read_files()?;
-        let snapshot = self.snapshot().map(|file| file.meta);
+        let snapshot = self.newest_snapshot().map(|file| file.meta);
         self.repair_files(&recovered)?;
 
         let persistent = recovered.log.persistent;
@@ -120,7 +120,7 @@ impl SimDisk {
     }
 
     fn read_snapshot(&self) -> Result<Store, Failure> {
-        let Some(file) = self.snapshot() else { return Ok(Store::default()) };
+        let Some(file) = self.newest_snapshot() else { return Ok(Store::default()) };
         match snapshot::read(&mut file.text.as_bytes()) {
             Ok((meta, store)) if meta == file.meta => Ok(store),
             other => fail("recovery", format!("{}: {:?} reads back as {other:?}", self.node, file.meta)),
@@ -167,7 +167,7 @@ impl SimDisk {
     /// Compares `state` with `recovered`. If the recovered log starts at the newest snapshot, first removes the entries
     /// that this snapshot covers from `state`.
     fn equals_after_compaction(&self, mut state: Persistent, recovered: &Persistent) -> bool {
-        let starts_at_snapshot = self.snapshot().is_some_and(|snapshot| snapshot.meta.last == recovered.base);
+        let starts_at_snapshot = self.newest_snapshot().is_some_and(|snapshot| snapshot.meta.last == recovered.base);
         if starts_at_snapshot && state.has(recovered.base) {
             state.compact(recovered.base, recovered.base_sum);
         }
@@ -218,7 +218,7 @@ impl SimDisk {
 
         let has_kept_term = damaged.durable.current_term == self.durable.current_term;
         let has_kept_vote = damaged.durable.voted_for == self.durable.voted_for;
-        if has_kept_term && has_kept_vote && damaged.missing_entry().is_some() {
+        if has_kept_term && has_kept_vote && damaged.missing_committed_entry().is_some() {
             Ok(Some(DamagedCopy { disk: damaged, last_lost: last_committed }))
         } else {
             Ok(None)

@@ -22,7 +22,7 @@ impl World {
         // Notify the peers that this node's connections have closed. In production, they would detect that eventually.
         let crashed_id = self.nodes[node].id;
         for peer in &mut self.nodes {
-            peer.queue(Incoming::Input(Input::HungUp { peer: crashed_id }));
+            peer.push_to_inbox(Incoming::Input(Input::HungUp { peer: crashed_id }));
         }
 
         let removed = std::mem::replace(&mut self.disks[node], disk);
@@ -77,14 +77,14 @@ impl World {
 
     fn can_cluster_lose_disk(&self) -> bool {
         let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
-        self.is_safe_to_lose_disk(&all_nodes)
+        self.are_ready_for_disk_loss(&all_nodes)
     }
 
     /// Returns true if the cluster tolerates the loss of any one disk, by the conditions in `client/docs/data.md`. Each
     /// node in `node_indexes` must trust all current disks, and must have lost no committed entry. No readmission may
     /// be pending.
-    pub fn is_safe_to_lose_disk(&self, node_indexes: &[usize]) -> bool {
-        let is_intact = |disk: &SimDisk| disk.trusts_all(&self.disks) && disk.missing_entry().is_none();
+    pub fn are_ready_for_disk_loss(&self, node_indexes: &[usize]) -> bool {
+        let is_intact = |disk: &SimDisk| disk.trusts_all(&self.disks) && disk.missing_committed_entry().is_none();
         node_indexes.iter().all(|node| is_intact(&self.disks[*node])) && !self.has_pending_readmit()
     }
 }
@@ -108,7 +108,7 @@ impl World {
     ///
     /// Inserts no disks until all nodes have a cluster id, because a node without one may legitimately join the other
     /// cluster.
-    pub fn start_two_clusters(&mut self) {
+    pub fn toggle_two_clusters(&mut self) {
         let had_foreign_disk = self.remove_one_foreign_disk();
         if had_foreign_disk || !self.disks.iter().all(SimDisk::has_cluster_id) {
             return;
@@ -161,7 +161,7 @@ impl World {
 
             let untrusted_id = self.nodes[untrusted_node].id;
             let token = self.workload.new_readmit_token();
-            self.note(format!("request {token} asks {} to readmit {untrusted_id}", self.nodes[recipient].id));
+            self.add_to_trace(format!("request {token} asks {} to readmit {untrusted_id}", self.nodes[recipient].id));
 
             let request = Request::Readmit { node: untrusted_id };
             let network_delay = random_delay(&self.profile, &mut self.rng);

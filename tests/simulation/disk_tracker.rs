@@ -71,7 +71,7 @@ impl DiskTracker {
     }
 
     /// Records a vote, and checks that the node has not voted for another candidate with this disk in this term.
-    pub fn record_vote(&mut self, node: NodeId, disk: DiskId, term: Term, candidate: NodeId) -> CheckResult {
+    pub fn check_and_record_vote(&mut self, node: NodeId, disk: DiskId, term: Term, candidate: NodeId) -> CheckResult {
         let term_votes = self.votes.entry(term).or_default();
         let first_vote = *term_votes.entry((node, disk)).or_insert(candidate);
         if first_vote != candidate {
@@ -81,7 +81,7 @@ impl DiskTracker {
     }
 
     /// Returns the number of valid votes that the candidate has from other nodes.
-    pub fn votes_for(&self, candidate: NodeId, term: Term) -> usize {
+    pub fn peer_votes_for(&self, candidate: NodeId, term: Term) -> usize {
         let Some(term_votes) = self.votes.get(&term) else { return 0 };
 
         // A node that has voted with two disks counts once.

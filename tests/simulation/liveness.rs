@@ -29,14 +29,14 @@ impl World {
 
         let majority = self.random_trusted_majority();
         let node_numbers: Vec<usize> = majority.iter().map(|i| i + 1).collect();
-        self.note(format!("the faults stop; running nodes: {node_numbers:?}"));
+        self.add_to_trace(format!("the faults stop; running nodes: {node_numbers:?}"));
         // Skip the first phase if the majority may depend on the other nodes. That is the case if a disk is untrusted,
         // or if a member has lost a committed entry that no other member has.
         if self.are_all_disks_trusted_by(&majority) && self.can_repair_each_other(&majority) {
             self.check_progress(&majority)?;
         }
 
-        self.note("all nodes are up".to_owned());
+        self.add_to_trace("all nodes are up".to_owned());
         let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
         self.check_progress(&all_nodes)?;
         for node in &self.nodes {
@@ -82,7 +82,7 @@ impl World {
     fn check_progress(&mut self, running_nodes: &[usize]) -> CheckResult {
         self.run_only(running_nodes);
         self.network.heal();
-        self.refresh_connections();
+        self.schedule_connection_updates();
         self.workload.queue_final_requests(&mut self.rng);
 
         let is_whole_cluster = running_nodes.len() == self.nodes.len();
@@ -167,8 +167,8 @@ impl World {
             self.cut_links(fault);
         }
 
-        self.note(format!("these links are cut permanently: {}", self.network.describe_cuts()));
-        self.refresh_connections();
+        self.add_to_trace(format!("these links are cut permanently: {}", self.network.describe_cuts()));
+        self.schedule_connection_updates();
     }
 
     /// Returns true if some node can exchange messages with a majority that could vote for it.

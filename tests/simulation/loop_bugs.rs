@@ -50,7 +50,7 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
             }
             // This write installs a snapshot. Put the old state machine back, as if the snapshot had not been loaded.
             (Mutant::InstallNotLoaded, Operation::Write { snapshot: Some(_), .. }) => {
-                *store = old_store.clone().unwrap_or_default()
+                *store = old_store.clone().unwrap_or_default();
             }
             _ => {}
         }

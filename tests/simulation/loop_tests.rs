@@ -111,7 +111,7 @@ fn batch_sizes(extra_clients: usize) -> Vec<u64> {
     world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
     append_and_run_for(&mut world, leader, 10 * GROUP_COMMIT_MICROS);
 
-    world.network.cut_links_except(|_, _| false);
+    world.network.keep_only_links(|_, _| false);
     world.trace = Trace::unbounded();
     for _ in 0..7 {
         append_and_run_for(&mut world, leader, GROUP_COMMIT_MICROS * 3 / 10);
@@ -158,7 +158,7 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
 #[test]
 fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
     let (mut world, leader) = idle_cluster(0);
-    let current_snapshot = |world: &World| world.disks[leader].snapshot().map(|file| (file.number, file.meta));
+    let current_snapshot = |world: &World| world.disks[leader].newest_snapshot().map(|file| (file.number, file.meta));
 
     // Let the leader take a snapshot.
     world.profile.snapshot_time = (0, 0);
@@ -171,7 +171,7 @@ fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
     // a replacement, as on a full disk. The test appends no more entries, so only the repair can trigger a new
     // snapshot.
     world.profile.snapshot_failure_rate = 1000;
-    world.nodes[leader].queue(Incoming::SnapshotUnreadable(meta));
+    world.nodes[leader].push_to_inbox(Incoming::SnapshotUnreadable(meta));
     run_for(&mut world, 1000 * MS);
     assert!(
         world.disks[leader].last_file_number() <= file_number + 4,

@@ -41,7 +41,7 @@ impl World {
     ) -> CheckResult {
         if self.disks[from].is_checkable() {
             let role = self.nodes[from].raft().map_or(Role::Follower, Raft::role);
-            self.checker.check_sent_message(self.nodes[from].id, to, message, role, &self.disks)?;
+            self.checker.check_and_record_sent_message(self.nodes[from].id, to, message, role, &self.disks)?;
         }
         if self.disks[from].is_from_backup {
             self.check_ack_after_restore(from, to, message)?;
@@ -93,10 +93,10 @@ impl World {
         let prev_index = last_index - entry_count;
 
         let disk = &self.disks[from];
-        let prev = if prev_index == 0 { EntryId::ZERO } else { disk.entry(prev_index)?.id };
+        let prev = if prev_index == 0 { EntryId::ZERO } else { disk.durable_or_pending_entry(prev_index)?.id };
         let mut entries = Vec::new();
         for index in prev_index + 1..=last_index {
-            entries.push(disk.entry(index)?.clone());
+            entries.push(disk.durable_or_pending_entry(index)?.clone());
         }
 
         let sum = disk.checksum(prev_index);
@@ -127,8 +127,8 @@ impl World {
         // message, and then report that the connection has closed.
         let has_sender_lost_disk = self.disks[to_node_index(sender)].id != packet.from.disk.id;
         if has_sender_lost_disk {
-            self.nodes[to].queue(item);
-            self.nodes[to].queue(Incoming::Input(Input::HungUp { peer: sender }));
+            self.nodes[to].push_to_inbox(item);
+            self.nodes[to].push_to_inbox(Incoming::Input(Input::HungUp { peer: sender }));
             return self.poll_node(to);
         }
 

@@ -69,7 +69,7 @@ impl Network {
 
     /// Cuts the links between each pair of nodes `a` and `b`, unless `is_connected(a, b)` or `is_connected(b, a)` is
     /// true.
-    pub fn cut_links_except(&mut self, is_connected: impl Fn(usize, usize) -> bool) {
+    pub fn keep_only_links(&mut self, is_connected: impl Fn(usize, usize) -> bool) {
         for a in 0..self.size {
             for b in 0..self.size {
                 if a != b && !is_connected(a, b) && !is_connected(b, a) {

@@ -5,7 +5,7 @@
 //! The tests and their checks are in `slow.rs` and `long_lived.rs`.
 //!
 //! Everything starts at [`World::on_client_event`]. A `Wake` event starts a request, and `advance_client` does what the
-//! production code asks for. That schedules `Request` events for the nodes, whose replies return as `Answer` events.
+//! production code asks for. That schedules `Request` events for the nodes, whose replies return as `Reply` events.
 //! A [`Mutant`] is a deliberate bug, which a test switches on to show that the checks catch it.
 //!
 //! The simulated timers are 100 times shorter than the production defaults, but the client's timeouts are hard-coded.
@@ -100,7 +100,7 @@ pub enum ClientEvent {
         sequence_number: u64,
         request: Request,
     },
-    Answer {
+    Reply {
         socket: Socket,
         sequence_number: u64,
         answers: Vec<Answer>,
@@ -220,7 +220,7 @@ impl World {
         let receiving_client = match &event {
             ClientEvent::Request { .. } => None,
             ClientEvent::Wake { client, .. } => Some(*client),
-            ClientEvent::Answer { socket, .. } | ClientEvent::Failed { socket, .. } => Some(socket.client),
+            ClientEvent::Reply { socket, .. } | ClientEvent::Failed { socket, .. } => Some(socket.client),
         };
         if let Some(client_index) = receiving_client {
             let client = &mut self.production_clients[client_index];
@@ -244,7 +244,7 @@ impl World {
             ClientEvent::Request { socket, sequence_number, request } => {
                 self.on_client_request(socket, sequence_number, request)
             }
-            ClientEvent::Answer { socket, sequence_number, answers } => {
+            ClientEvent::Reply { socket, sequence_number, answers } => {
                 self.on_node_reply(socket, sequence_number, answers)
             }
             ClientEvent::Failed { socket, kind } => self.on_socket_failure(socket, kind),
@@ -380,7 +380,7 @@ impl World {
                 }
                 Action::GiveUp if client.long_command.is_some() => self.on_long_command_timeout(client_index)?,
                 Action::GiveUp => {
-                    self.note(format!("production client {client_index} gives up"));
+                    self.add_to_trace(format!("production client {client_index} gives up"));
                     self.replace_production_client(client_index);
                     self.schedule_client_wakeup(client_index, MS);
                 }
@@ -393,7 +393,7 @@ impl World {
         for event in requests {
             let ClientEvent::Request { socket, request, .. } = &event else { continue };
             if self.trace.verbose {
-                self.note(format!(
+                self.add_to_trace(format!(
                     "production client {client_index} sends to {}: {request:?}",
                     to_node_id(socket.node)
                 ));
@@ -455,8 +455,8 @@ impl World {
             _ => true,
         };
         if goes_to_raft_loop {
-            // Use `queue` rather than `deliver`, which drops items if the inbox is full. TCP does not drop requests.
-            node.queue(Incoming::Request { request, reply: reply_to });
+            // Do not use `deliver`, which drops items if the inbox is full. TCP does not drop requests.
+            node.push_to_inbox(Incoming::Request { request, reply: reply_to });
             return self.poll_node(socket.node);
         }
 
@@ -497,7 +497,7 @@ impl World {
         let encode_and_decode =
             |answer: &Answer| Answer::decode(&answer.to_string()).unwrap_or_else(|error| panic!("{answer}: {error}"));
         let answers = answers.iter().map(encode_and_decode).collect();
-        self.schedule_client_event(socket.delay, ClientEvent::Answer { socket, sequence_number, answers });
+        self.schedule_client_event(socket.delay, ClientEvent::Reply { socket, sequence_number, answers });
     }
 
     /// Closes the production clients' connections to a node whose process has ended.
@@ -578,7 +578,7 @@ impl World {
     /// Handles one line of a reply.
     fn on_answer(&mut self, client_index: usize, answer: Answer) -> CheckResult {
         if self.trace.verbose {
-            self.note(format!("production client {client_index} receives {answer}"));
+            self.add_to_trace(format!("production client {client_index} receives {answer}"));
         }
         let client = &mut self.production_clients[client_index];
         if client.long_command.is_some() {
@@ -634,7 +634,7 @@ impl World {
         let (Some(id), Some(pending_write)) = (committed.id, oldest_write) else {
             return fail("session answers", format!("no entry id or pending write for {:?}", committed.change));
         };
-        self.workload.complete_write(pending_write, id, &self.checker)?;
+        self.workload.check_and_record_acked_write(pending_write, id, &self.checker)?;
 
         self.continue_after_reply(client_index);
         Ok(())

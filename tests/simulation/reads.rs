@@ -24,7 +24,8 @@
 //!
 //! The checker assigns each read the shortest prefix that the conditions allow. A longer prefix would only make the
 //! conditions harder for later operations, so if the shortest prefix fails, every choice fails. Conditions 1 and 2 then
-//! reduce to one number: the prefix must reach the value that [`ReadChecker::min_index`] had when the read was invoked.
+//! reduce to one number: the prefix must reach the value that [`ReadChecker::highest_observed_index`] had when the
+//! read was invoked.
 //!
 //! `history.rs` checks each key again with an independent algorithm.
 
@@ -49,7 +50,7 @@ pub struct PendingRead {
     pub key: Arc<str>,
     /// The first requested index, for a read of the log key.
     pub from: Index,
-    /// The value of [`ReadChecker::min_index`] when the read was invoked.
+    /// The value of [`ReadChecker::highest_observed_index`] when the read was invoked.
     min_index: Index,
     /// A time of `ReadChecker::clock`.
     invoked_at: u64,
@@ -106,7 +107,7 @@ impl ReadResult {
 #[derive(Default)]
 pub struct ReadChecker {
     /// The log index that every new read must include. It is raised by each acknowledged write and each completed read.
-    pub min_index: Index,
+    pub highest_observed_index: Index,
     /// The highest log index that any client has seen in the log key. New reads of the log key start at this index.
     last_seen_log_key_index: Index,
     /// A logical clock that ticks at each invocation and reply.
@@ -154,7 +155,7 @@ impl ReadChecker {
     /// Records that a write was acknowledged as entry `id`. If that happens twice, the first time counts.
     pub fn complete_write(&mut self, write_number: u64, id: EntryId) {
         let now = self.tick();
-        self.min_index = self.min_index.max(id.index);
+        self.highest_observed_index = self.highest_observed_index.max(id.index);
 
         let Some((key, position)) = self.write_positions.get(&write_number) else {
             // This is a write to the log key.
@@ -170,7 +171,7 @@ impl ReadChecker {
     pub fn begin_read(&mut self, rng: &mut Random) -> PendingRead {
         let key = if rng.below(3) == 0 { LOG_KEY.into() } else { self.choose_key(rng) };
         let invoked_at = self.tick();
-        PendingRead { key, from: self.last_seen_log_key_index, min_index: self.min_index, invoked_at }
+        PendingRead { key, from: self.last_seen_log_key_index, min_index: self.highest_observed_index, invoked_at }
     }
 
     /// Records and checks the result of a read.
@@ -196,7 +197,7 @@ impl ReadChecker {
         // The shortest possible prefix meets conditions 1 and 2, and includes the write that the read has returned.
         let prefix_end = read.min_index.max(result.last_change_index());
         checker.check_read(&read, prefix_end, &result)?;
-        self.min_index = self.min_index.max(prefix_end);
+        self.highest_observed_index = self.highest_observed_index.max(prefix_end);
         Ok(())
     }
 

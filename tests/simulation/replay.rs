@@ -13,7 +13,7 @@ use super::checker::{CheckResult, fail};
 use super::copies::SavedCommitTerm;
 use super::io::Operation;
 use super::profile::{chance_per_mille, to_production_time};
-use super::workload::is_refusal;
+use super::workload::lacks_store_result;
 use super::world::{NodeTask, World};
 use crate::disk::LogEnd;
 use crate::event::{Event, EventKind};
@@ -51,7 +51,7 @@ impl World {
         match operation {
             Operation::Send { to, message, target_disk } => self.send_message(node_index, to, &message, target_disk)?,
             // Drop results that come from another cluster's data, because the checker cannot validate them.
-            Operation::Reply { reply_lines, .. } if disk.is_foreign && !reply_lines.iter().all(is_refusal) => {}
+            Operation::Reply { reply_lines, .. } if disk.is_foreign && !reply_lines.iter().all(lacks_store_result) => {}
             Operation::Reply { to, reply_lines } => self.send_reply(to, reply_lines),
             Operation::Print(_) if disk.is_foreign => {}
             Operation::Print(event) => self.check_and_trace_event(node_index, event)?,
@@ -68,8 +68,8 @@ impl World {
             }
             Operation::Sync => disk.sync()?,
             Operation::SaveCommit(log_end) => self.save_commit(node_index, log_end)?,
-            Operation::SaveCommitFailed(log_end) => disk.unsaved_commit = Some(log_end),
-            Operation::Rename(snapshot) => disk.rename_snapshot(snapshot),
+            Operation::SaveCommitFailed(log_end) => disk.failed_commit_save = Some(log_end),
+            Operation::RenameSnapshot(snapshot) => disk.rename_snapshot(snapshot),
             Operation::SyncDirectory => disk.sync_directory(&mut self.rng)?,
             Operation::WriteSnapshot(snapshot) => self.start_writing_snapshot(node_index, snapshot)?,
             Operation::VerifySnapshot => self.verify_snapshot(node_index),
@@ -101,7 +101,7 @@ impl World {
         let disk = &mut self.disks[node_index];
         disk.saved_commit = Some(log_end);
         disk.damaged_committed_file = None;
-        disk.unsaved_commit = None;
+        disk.failed_commit_save = None;
 
         if disk.is_from_backup {
             self.saved_commit_terms.insert(SavedCommitTerm { term: log_end.last.term, node_index });
@@ -109,7 +109,7 @@ impl World {
         if disk.is_checkable()
             && let Some(raft) = self.nodes[node_index].raft()
         {
-            self.checker.check_saved_commit(raft, log_end.last, &self.disks)?;
+            self.checker.check_and_record_saved_commit(raft, log_end.last, &self.disks)?;
         }
         Ok(())
     }
@@ -121,7 +121,7 @@ impl World {
         let event_result = if self.disks[node_index].is_from_backup {
             self.check_conflict_logged_once(node_index, &event)
         } else {
-            self.checker.check_event(&event)
+            self.checker.check_and_record_event(&event)
         };
         self.trace.add_event(event);
 
@@ -135,7 +135,7 @@ impl World {
         if self.disks[node_index].is_from_backup {
             return Ok(());
         }
-        self.checker.check_logged_commit(raft, span, &self.disks)
+        self.checker.check_and_record_logged_commit(raft, span, &self.disks)
     }
 
     /// Advances `applied` by the node's log output, because its store is ahead of the simulated time.

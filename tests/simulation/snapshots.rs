@@ -5,7 +5,7 @@
 //! delay. The second one runs that task, and does the work.
 
 use super::checker::{CheckResult, Failure, fail};
-use super::disk::Snapshot;
+use super::disk::SnapshotFile;
 use super::io::{ReceivedSnapshot, SimIo, disk_full_error};
 use super::profile::{Micros, between, chance_per_mille};
 use super::world::{NodeTask, World};
@@ -32,7 +32,7 @@ struct PartialSnapshot {
 }
 
 impl World {
-    pub fn start_writing_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
+    pub fn start_writing_snapshot(&mut self, node_index: usize, snapshot: SnapshotFile) -> CheckResult {
         if self.disks[node_index].is_checkable() {
             self.checker.check_snapshot(self.nodes[node_index].id, snapshot.meta)?;
         }
@@ -42,10 +42,10 @@ impl World {
     }
 
     /// Reports the result of writing a snapshot to the node's main loop. The write randomly fails with a full disk.
-    pub fn finish_snapshot(&mut self, node_index: usize, snapshot: Snapshot) -> CheckResult {
+    pub fn finish_snapshot(&mut self, node_index: usize, snapshot: SnapshotFile) -> CheckResult {
         let is_disk_full = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_disk_full { Err(disk_full_error("snapshot")) } else { Ok(snapshot) };
-        self.nodes[node_index].queue(SnapshotResult::Written(result).into());
+        self.nodes[node_index].push_to_inbox(SnapshotResult::Written(result).into());
         self.poll_node(node_index)
     }
 
@@ -53,7 +53,7 @@ impl World {
     pub fn verify_snapshot(&mut self, node_index: usize) {
         let is_corrupt = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_corrupt { Err("simulated".into()) } else { Ok(()) };
-        self.nodes[node_index].queue(SnapshotResult::Verified(result).into());
+        self.nodes[node_index].push_to_inbox(SnapshotResult::Verified(result).into());
     }
 
     /// Schedules the sending of a chunk, or randomly drops it to imitate a lost connection or a full queue.
@@ -67,7 +67,7 @@ impl World {
     /// Reads a chunk from the snapshot file and sends it, unless the snapshot has been replaced.
     pub fn send_chunk(&mut self, node_index: usize, chunk: SendChunk) -> CheckResult {
         let SendChunk { to, term, meta, offset, bytes } = chunk;
-        let Some(file) = self.disks[node_index].snapshot() else { return Ok(()) };
+        let Some(file) = self.disks[node_index].newest_snapshot() else { return Ok(()) };
         if file.meta != meta {
             return Ok(());
         }
@@ -98,7 +98,7 @@ impl World {
     /// Stores a received chunk, and reports the result to the node's main loop.
     pub fn store_chunk(&mut self, node_index: usize, chunk: StoreChunk) -> CheckResult {
         let report = self.append_chunk(node_index, chunk)?;
-        self.nodes[node_index].queue(report);
+        self.nodes[node_index].push_to_inbox(report);
         self.poll_node(node_index)
     }
 

@@ -196,7 +196,7 @@ impl Workload {
         let number = self.write_count;
         let command = self.random_command(format!("{text_prefix}-{number}"), session, rng);
         self.reads.begin_write(number, &command);
-        PendingWrite { number, command, highest_observed_index: self.reads.min_index, needs_sending: true }
+        PendingWrite { number, command, highest_observed_index: self.reads.highest_observed_index, needs_sending: true }
     }
 
     /// Returns a random write command that uses the unique string `text`.
@@ -359,12 +359,12 @@ impl Workload {
         };
 
         match (kind, &reply_lines[..]) {
-            (RequestKind::Write(number), [refusal]) if is_refusal(refusal) => {
+            (RequestKind::Write(number), [refusal]) if lacks_store_result(refusal) => {
                 self.on_write_refused(client_index, number, refusal);
                 Ok(())
             }
             (RequestKind::Write(number), [answer]) => self.on_write_result(client_index, number, answer, checker),
-            (RequestKind::Read(_), [refusal]) if is_refusal(refusal) => {
+            (RequestKind::Read(_), [refusal]) if lacks_store_result(refusal) => {
                 self.on_read_refused(client_index, refusal);
                 Ok(())
             }
@@ -374,7 +374,9 @@ impl Workload {
                 self.final_read = FinalRead::NotPending;
                 self.reads.complete_read(read, ReadResult::parse(&reply_lines)?, checker)
             }
-            (RequestKind::Readmit, [answer]) if is_refusal(answer) || matches!(answer, Answer::Appended(_)) => Ok(()),
+            (RequestKind::Readmit, [answer]) if lacks_store_result(answer) || matches!(answer, Answer::Appended(_)) => {
+                Ok(())
+            }
             _ => fail("one answer", format!("unexpected reply to request {token}: {reply_lines:?}")),
         }
     }
@@ -450,11 +452,11 @@ impl Workload {
             client.waiting_since = self.now;
         }
 
-        self.complete_write(write, id, checker)
+        self.check_and_record_acked_write(write, id, checker)
     }
 
     /// Records and checks that the write was acknowledged as entry `id`.
-    pub fn complete_write(&mut self, write: PendingWrite, id: EntryId, checker: &Checker) -> CheckResult {
+    pub fn check_and_record_acked_write(&mut self, write: PendingWrite, id: EntryId, checker: &Checker) -> CheckResult {
         self.reads.complete_write(write.number, id);
         if let Some(acked) = &mut self.acked_after_restore {
             acked.push((id, write.command));
@@ -475,7 +477,7 @@ impl Workload {
 }
 
 /// Returns true if the reply has no result from the store: the request was refused, or its outcome is unknown.
-pub fn is_refusal(answer: &Answer) -> bool {
+pub fn lacks_store_result(answer: &Answer) -> bool {
     use ErrorCode::{Busy, CannotReadmit, NoLeader, NotRefused, Unconfirmed};
     match answer {
         Answer::Error { code, .. } => matches!(code, Busy | CannotReadmit | NoLeader | NotRefused | Unconfirmed),
