@@ -1,35 +1,40 @@
-//! Tests that `src/disk` syncs everything that it must, and in the right order.
+//! Tests that `src/disk` syncs everything that it must, and in the right order. Killing a process cannot show that,
+//! because the operating system keeps its unsynced writes. Only a power loss undoes them.
 //!
-//! A *workload* runs the real code (`node.rs`) on a model of a disk (`disk.rs`). At each sync, and after each call, the
-//! test cuts the power, and collects every *image* of the files that this can leave. Each image must open (`crash.rs`).
-//! It must have the term, vote, log and store of the last call that has returned, or those of the call in progress.
+//! A [`Workload`] runs the real code (`node.rs`) on a model of a disk (`disk.rs`). At each sync, and after each call,
+//! the test cuts the power, and lists every *image* of the files that this can leave (`moment.rs`). A node must be able
+//! to start from each image (`crash.rs`). It must recover the term, vote, log and state machine of the last call that
+//! has returned, or those of the call in progress.
 //!
 //! Recovery writes too, so the power also fails during the restart after a power loss, and after a failed sync.
 //!
-//! In the model, a write is durable only after a sync of its file, and a new, renamed or deleted name only after a sync
-//! of its directory. Until then, each may be lost on its own, and a write may be torn in half. The workloads are a
-//! first start, appends, snapshots, the upgrade from format 1 and a restored backup.
-//!
-//! The model leaves out a disk that acknowledges a sync too early, damage to synced data, single pages of a file, the
-//! NULs at the end of the log, writes to `committed`, a failed sync of a restored backup, and Windows.
-//!
-//! `committed` is the file in which a node saves the id of its last committed entry. *Format 1* is the layout of the
-//! data directory in earlier releases.
+//! The tests do not cover:
+//! - a disk that acknowledges a sync too early, or damages synced data;
+//! - the loss of single pages of a file, or of the NULs with which a node extends its log file in advance;
+//! - writes to the file `committed`, in which a node saves the id of its last committed entry;
+//! - a failed sync of a restored backup;
+//! - Windows.
 
 mod crash;
 mod disk;
+mod image;
+mod moment;
 mod node;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use self::crash::{Crash, DATA_DIR, summary};
-use self::disk::{Disk, Image};
+use self::disk::Disk;
+use self::image::Image;
 use self::node::{Node, sample_entry};
 use super::files_tests::identity;
 use super::tests::{CLUSTER_SIZE, NODE, vote};
 use super::{DiskError, LogEnd, Wal, committed, open};
 use crate::types::{EntryId, Record};
+
+/// Starts a node, and performs a series of disk operations. Stops at the first error.
+type Workload = fn(&mut Node) -> Result<(), DiskError>;
 
 #[test]
 fn own_snapshots() {
@@ -48,76 +53,80 @@ fn upgrade_from_format_1() {
     }
 }
 
-/// The file `committed` must be gone before the new log exists. Otherwise the node would wait for the entry in it.
+/// The log is lost, but the file `committed` has survived. The node must delete that file before it creates a new log.
+/// Otherwise a power loss could leave both, and the node would wait for a committed entry that its log lacks.
+/// [`Crash::check_recovery`] fails on such an image.
 #[test]
 fn new_disk_after_a_lost_log() {
-    let committed = committed::encode(LogEnd { last: EntryId::new(3, 1), sum: 0 });
+    let any_checksum = 0;
+    let committed = committed::encode(LogEnd { last: EntryId::new(3, 1), sum: any_checksum });
     let files = Image::Directory([("committed".to_owned(), Image::File(committed.into()))].into());
 
     // Without a log, the node must recover the same states as from an empty disk.
-    let start = Crash { image: Crash::with_files(&files).image, allowed: Crash::empty().allowed };
+    let mut start = Crash::with_files(&files);
+    start.allowed = Crash::empty().allowed;
     assert_survives_power_loss(&start, start_and_append);
 }
 
-/// A backup can be taken at any step of a snapshot. Nothing is promised about its copy until the node has started.
+/// The files of a backup that was just copied back are not synced yet. The node must sync them when it starts.
 #[test]
 fn restored_backup_is_durable_after_startup() {
-    let mut node = Node::after(&Crash::empty());
+    let mut node = Node::after_crash(&Crash::empty());
     take_snapshots(&mut node).unwrap();
 
+    // A backup can be taken at any step of a snapshot, so the image of each crash also serves as a backup.
     for backup in node.crashes.iter().chain(&format_1_directories()) {
         let disk = Disk::unsynced(&backup.image);
         let (opened, _) = disk.run(|| open(&disk.path().join(DATA_DIR), NODE, CLUSTER_SIZE).unwrap());
 
         // A power loss right after the startup must not lose the state that the node has read.
-        for image in disk.now().cut_power() {
+        for image in disk.capture_moment().cut_power() {
             let crash = Crash { image, allowed: [summary(&opened.persistent, &opened.store)].into() };
-            crash.assert_recovers();
+            crash.check_recovery();
         }
     }
 }
 
 /// Checks every power loss during `workload`, during a restart that repairs files, and after a failed sync.
 fn assert_survives_power_loss(start: &Crash, workload: Workload) {
-    let mut node = Node::after(start);
+    let mut node = Node::after_crash(start);
     workload(&mut node).unwrap();
 
     // Check each crash. If its recovery repairs files, also collect the crashes that are possible during the restart.
-    let mut second_crashes = BTreeSet::new();
+    let mut more_crashes = BTreeSet::new();
     for crash in &node.crashes {
-        let was_repaired = crash.assert_recovers();
+        let was_repaired = crash.check_recovery();
         if was_repaired {
-            let mut restarted = Node::after(crash);
+            let mut restarted = Node::after_crash(crash);
             start_and_append(&mut restarted).unwrap();
-            second_crashes.extend(restarted.crashes);
+            more_crashes.extend(restarted.crashes);
         }
     }
 
     // Fail each sync in turn. The node then restarts with its unsynced data still in the page cache, as after a kill.
     for number in 1..=node.disk.sync_count() {
-        let mut failing = Node::after(start);
+        let mut failing = Node::after_crash(start);
         failing.disk.fail_sync(number);
         assert!(workload(&mut failing).is_err(), "the error of sync {number} was ignored");
         start_and_append(&mut failing).unwrap();
-        second_crashes.extend(failing.crashes);
+        more_crashes.extend(failing.crashes);
     }
 
     // Check the crashes that the first loop has not covered.
-    for crash in second_crashes.difference(&node.crashes) {
-        crash.assert_recovers();
+    for crash in more_crashes.difference(&node.crashes) {
+        crash.check_recovery();
     }
 }
-
-type Workload = fn(&mut Node) -> Result<(), DiskError>;
 
 fn start_and_append(node: &mut Node) -> Result<(), DiskError> {
     let wal = &mut node.start()?;
     node.append_next(wal)
 }
 
-/// Creates a disk, and replaces the end of its log.
-fn write_log(node: &mut Node) -> Result<Wal, DiskError> {
+/// Starts the node, appends the entries 1 to 5 in term 1, and overwrites entry 5 in term 2.
+fn start_and_write_log(node: &mut Node) -> Result<Wal, DiskError> {
     let mut wal = node.start()?;
+    // `vote` takes a term and a candidate. `identity` is a record with the ids of the cluster and its disks.
     node.append(&mut wal, &[vote(1, 1), identity()])?;
     node.append(&mut wal, &[1, 2, 3, 4, 5].map(|index| sample_entry(index, 1)))?;
     node.append(&mut wal, &[vote(2, 2), Record::Truncate { from: 5 }, sample_entry(5, 2)])?;
@@ -125,26 +134,43 @@ fn write_log(node: &mut Node) -> Result<Wal, DiskError> {
 }
 
 fn take_snapshots(node: &mut Node) -> Result<(), DiskError> {
-    let wal = &mut write_log(node)?;
+    let wal = &mut start_and_write_log(node)?;
     node.take_snapshot(wal, 3)?;
-    // This snapshot is never written, as on a full disk. The next one has an earlier base, as after a restart.
+
+    // Begin a snapshot through entry 6, and abandon it, as on a full disk.
     node.rotate(wal, 6)?;
+
+    // The next snapshot may end earlier, because a restarted node applies its entries again from its last snapshot.
     node.take_snapshot(wal, 5)?;
     node.append_next(wal)
 }
 
 fn install_snapshots(node: &mut Node) -> Result<(), DiskError> {
-    let wal = &mut write_log(node)?;
+    let wal = &mut start_and_write_log(node)?;
+
+    // The node has begun a snapshot of its own, through entry 2, when the leader's arrives.
     node.rotate(wal, 2)?;
-    // The log already contains the last entry of the first snapshot, and conflicts with the second.
+
+    // The first snapshot ends with entry 3, which the log already has.
     node.install(wal, &[], 3)?;
-    node.install(wal, &[vote(3, 3), Record::Truncate { from: 5 }, sample_entry(5, 3), sample_entry(6, 3)], 6)?;
+
+    // The second ends with entry 6. It conflicts with the log, because the leader has overwritten entry 5 in term 3.
+    let leader_records = [vote(3, 3), Record::Truncate { from: 5 }, sample_entry(5, 3), sample_entry(6, 3)];
+    node.install(wal, &leader_records, 6)?;
     node.append_next(wal)
 }
 
-/// Returns data directories of format 1: with a snapshot, with two log files, and with a file `format` that says 2.
+/// Returns data directories in *format 1*, which a node upgrades when it starts. An earlier release has written them.
 fn format_1_directories() -> [Crash; 3] {
+    // The directory is named after the Git commit of that release.
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/98df1f8");
-    ["letters-snapshots", "sealed", "marked"]
-        .map(|name| Crash::with_files(&Image::read(&release.join(name).join("node_1"))))
+    let names = [
+        // A snapshot and a log file.
+        "letters-snapshots",
+        // Two log files, and no snapshot yet.
+        "sealed",
+        // A newer release has created this one, so its file `format` says 2. The old release then wrote the data.
+        "marked",
+    ];
+    names.map(|name| Crash::with_files(&Image::read(&release.join(name).join("node_1"))))
 }
