@@ -15,7 +15,7 @@ use std::{env, fs};
 use super::prerequisites::require_program;
 use super::web::json::Json;
 use super::web::json_member;
-use super::{TEST_TIMEOUT, TempDir, free_port, poll, temp_dir_env, wait_until};
+use super::{TEST_TIMEOUT, TempDir, free_port, poll, temp_dir_env};
 
 const CHROMIUM_FLAGS: [&str; 7] = [
     "--remote-debugging-pipe",
@@ -51,7 +51,8 @@ impl Browser {
         let driver = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
 
         let mut browser = Browser { driver, port, idle_connection: Cell::default(), session: String::new(), dir };
-        wait_until("chromedriver responds", || browser.http_request("GET", "/status", ""), Result::is_ok).unwrap();
+        let request_status = || browser.http_request("GET", "/status", "");
+        super::wait_until("chromedriver responds", request_status, Result::is_ok).unwrap();
 
         browser.session = browser.create_session();
         browser.set_viewport(1280, 720);
@@ -62,23 +63,36 @@ impl Browser {
     fn create_session(&self) -> String {
         // If `binary` is empty, chromedriver searches for the browser itself.
         let binary = Json::string(env::var("CHROMIUM").unwrap_or_default());
-        let options = format!(r#"{{"binary":{binary},"args":{CHROMIUM_FLAGS:?}}}"#);
-        let capabilities = format!(r#"{{"goog:loggingPrefs":{{"browser":"ALL"}},"goog:chromeOptions":{options}}}"#);
-        let body = format!(r#"{{"capabilities":{{"alwaysMatch":{capabilities}}}}}"#);
+        let flags = Json::Array(CHROMIUM_FLAGS.map(Json::string).into());
+        let capabilities = Json::object([
+            ("goog:loggingPrefs", Json::object([("browser", Json::string("ALL"))])),
+            ("goog:chromeOptions", Json::object([("binary", binary), ("args", flags)])),
+        ]);
+        let body = Json::object([("capabilities", Json::object([("alwaysMatch", capabilities)]))]);
 
-        let session = self.request("POST", "/session", &body);
+        let session = self.webdriver_request("POST", "/session", &body.to_string());
         to_text(&json_member(&session, "sessionId").unwrap_or(Json::Null))
     }
 
-    /// Sends a WebDriver request, and returns the `value` member of the response.
-    fn request(&self, method: &str, path: &str, body: &str) -> Json {
+    /// Sends a WebDriver request that concerns this browser. `path` is relative to its session.
+    fn session_request(&self, method: &str, path: &str, body: &str) -> Json {
+        self.webdriver_request(method, &format!("/session/{}{path}", self.session), body)
+    }
+
+    /// Returns the `value` member of the JSON response. Fails the test if that reports an error.
+    fn webdriver_request(&self, method: &str, path: &str, body: &str) -> Json {
         let response = self.http_request(method, path, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
         let json = Json::parse(&response).unwrap_or_else(|error| panic!("{error}: {response}"));
         let value = json_member(&json, "value").unwrap_or_else(|| panic!("no value in {response}"));
-        assert!(json_member(&value, "error").is_none() || path.ends_with("/log"), "{method} {path} {body}: {response}");
+
+        // `console_errors` checks the response to its request itself.
+        if !path.ends_with("/log") {
+            assert!(json_member(&value, "error").is_none(), "{method} {path} {body}: {response}");
+        }
         value
     }
 
+    /// Sends an HTTP request to chromedriver, and returns the body of the response.
     fn http_request(&self, method: &str, path: &str, body: &str) -> io::Result<String> {
         let mut reader = match self.idle_connection.take() {
             Some(connection) => connection,
@@ -95,10 +109,6 @@ impl Browser {
         let response = read_response_body(&mut reader)?;
         self.idle_connection.set(Some(reader));
         String::from_utf8(response).map_err(io::Error::other)
-    }
-
-    fn session_request(&self, method: &str, path: &str, body: &str) -> Json {
-        self.request(method, &format!("/session/{}{path}", self.session), body)
     }
 
     /// Runs a command of the Chrome DevTools Protocol. `parameters` is a JSON object.
@@ -162,8 +172,8 @@ impl Browser {
     /// Delays each animation frame, as on a busy machine. Takes effect with the next page load.
     pub fn delay_frames(&self) {
         self.add_init_script(
-            "{ const frame = requestAnimationFrame;
-               globalThis.requestAnimationFrame = draw => setTimeout(() => frame(draw), 400); }",
+            "{ const requestFrame = requestAnimationFrame;
+               globalThis.requestAnimationFrame = draw => setTimeout(() => requestFrame(draw), 400); }",
         );
     }
 
@@ -186,15 +196,27 @@ impl Browser {
     /// drawn the change. An exception counts as false, because the expression may use elements that do not exist yet.
     #[track_caller]
     pub fn wait_until(&self, expression: &str) {
-        // The script sets the global `awaitedFrame`, and this function polls it. Awaiting a promise would fail if the
-        // page reloads. A hidden tab gets no animation frames, so the script does not wait for a frame there.
+        // Awaiting a promise would fail if the page reloads. So the script runs repeatedly, and keeps its progress in
+        // the global `awaitedFrame`:
+        // 1. It is undefined while the expression is false.
+        // 2. It is 'requested' once the expression has been true.
+        // 3. It is 'drawn' after the next frame. The script then deletes it for the next wait, and returns true.
+        // A hidden tab gets no frames, so there the script returns true already in state 2.
         let script = format!(
             "if (!globalThis.awaitedFrame) {{
-                 try {{ if (!({expression})) return false }} catch (error) {{ return String(error) }}
+                 try {{
+                     if (!({expression})) return false;
+                 }} catch (error) {{
+                     return String(error);
+                 }}
                  globalThis.awaitedFrame = 'requested';
-                 requestAnimationFrame(() => {{ globalThis.awaitedFrame &&= 'drawn' }});
+                 requestAnimationFrame(() => {{
+                     if (globalThis.awaitedFrame) globalThis.awaitedFrame = 'drawn';
+                 }});
              }}
-             return (awaitedFrame === 'drawn' || document.hidden) && delete globalThis.awaitedFrame"
+             if (globalThis.awaitedFrame !== 'drawn' && !document.hidden) return false;
+             delete globalThis.awaitedFrame;
+             return true;"
         );
         let result = poll(TEST_TIMEOUT, || self.run_script(&script), |result| result == "true");
         assert!(result == "true", "timed out waiting for: {expression}\nlast result: {result}\n{}", self.dump_page());
@@ -228,6 +250,7 @@ impl Browser {
     /// Returns a description of the page for failure messages: the last 40 log lines that it has received from the
     /// nodes (without heartbeats), followed by its visible text.
     pub fn dump_page(&self) -> String {
+        // The web UI (`client/page`) keeps the log lines in `Page.run.tape`. It calls a heartbeat a `beat`.
         self.run_script(
             "const lines = Page.run.tape.lines.filter(line => !line.kind.startsWith('beat')).slice(-40);
              const text = document.body.innerText.slice(0, 3000) + document.querySelector('#detail').innerText;
@@ -239,6 +262,8 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         let _ = self.http_request("DELETE", &format!("/session/{}", self.session), "");
+
+        // On Unix, closing its standard input stops the driver: see `driver_command`.
         drop(self.driver.stdin.take());
         #[cfg(windows)]
         let _ = self.driver.kill();
@@ -258,8 +283,10 @@ impl Drop for Browser {
 /// closes.
 #[cfg(unix)]
 fn driver_command(port: u16) -> Command {
+    // `read` blocks until the input closes. `$!` is the id of the process that `&` has started.
+    let script = format!("chromedriver --port={port} & read -r unused; kill $!");
     let mut command = Command::new("sh");
-    command.args(["-c", "chromedriver --port=$0 & read -r end; kill $!", &port.to_string()]);
+    command.args(["-c", &script]);
     command
 }
 
@@ -275,7 +302,7 @@ fn driver_command(port: u16) -> Command {
 pub fn file_url(path: &Path) -> String {
     let mut url = String::from("file://");
     for byte in path.to_string_lossy().bytes() {
-        if byte.is_ascii_alphanumeric() || br"/\:.-_".contains(&byte) {
+        if byte.is_ascii_alphanumeric() || matches!(byte, b'/' | b'\\' | b':' | b'.' | b'-' | b'_') {
             url.push(char::from(byte));
         } else {
             url.push_str(&format!("%{byte:02X}"));

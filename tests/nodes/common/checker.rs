@@ -1,7 +1,8 @@
 //! Checks the log output of a test cluster. Every line must parse as an event, and the events must not violate Raft's
 //! safety properties.
 //!
-//! An *event* is a parsed line of a node's output. Each process of a node begins its output with a START line.
+//! An *event* is a parsed line of a node's output. Its field `fact` says what has happened. An [`Audit`] reads the
+//! events of all nodes, and reports the violations.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,10 +24,11 @@ impl TestCluster {
         let lines = self.log_lines(node);
         let mut events = Vec::with_capacity(lines.len());
         for (index, line) in lines.iter().enumerate() {
+            // Each process of a node begins its output with a START line.
+            let is_last_of_process = lines.get(index + 1).is_none_or(|next| next.contains(" START "));
             match line.parse() {
                 Ok(event) => events.push(event),
-                // The invalid line is the last of its process if no line or a START line follows.
-                Err(_) if lines.get(index + 1).is_none_or(|next| next.contains(" START ")) => {}
+                Err(_) if is_last_of_process => {}
                 Err(error) => self.fail(&format!("line {} of node {node}: {error}", index + 1)),
             }
         }
@@ -50,6 +52,7 @@ impl TestCluster {
 
     /// Returns the violations of Raft's properties in the output of all nodes.
     pub fn violations(&self) -> Vec<Violation> {
+        // Wait for the lines that are still on their way, because a violation in them would go unnoticed.
         self.flush_log_lines();
 
         let mut audit = Audit::new();
@@ -80,8 +83,12 @@ impl TestCluster {
         let mut leaders: Vec<(Term, NodeId)> = wins.map(|event| (event.term, event.node)).collect();
         leaders.sort();
 
-        if let Some(pair) = leaders.windows(2).find(|pair| pair[0].0 == pair[1].0) {
-            self.fail(&format!("two leaders in one term: {pair:?}"));
+        for pair in leaders.windows(2) {
+            let (term, _) = pair[0];
+            let (next_term, _) = pair[1];
+            if term == next_term {
+                self.fail(&format!("two leaders in one term: {pair:?}"));
+            }
         }
         leaders
     }
@@ -100,7 +107,8 @@ fn with_sort_times(events: Vec<Event>) -> Vec<(Duration, Event)> {
     let mut day_offset = Duration::ZERO;
     for event in events {
         // A timestamp that jumps back by more than 12 hours means that midnight has passed.
-        if event.at + DAY / 2 + day_offset < latest_time {
+        let jump_back = latest_time.saturating_sub(event.at + day_offset);
+        if jump_back > DAY / 2 {
             day_offset += DAY;
         }
         latest_time = latest_time.max(event.at + day_offset);
@@ -109,8 +117,8 @@ fn with_sort_times(events: Vec<Event>) -> Vec<(Duration, Event)> {
     timed_events
 }
 
-/// Returns true if a CLIENT event is impossible in the node's role: only a follower redirects clients, and a leader
-/// never reports that no leader is known. [`Audit`] checks the role for all other kinds of event.
+/// Returns true if the node logs a response to a client that is impossible in its role: only a follower redirects
+/// clients, and a leader never reports that no leader is known. [`Audit`] checks the role for all other kinds of event.
 fn contradicts_its_role(event: &Event) -> bool {
     let EventKind::Client { text } = &event.fact else { return false };
     let is_redirect = text.contains(" redirected to node_");
@@ -120,5 +128,6 @@ fn contradicts_its_role(event: &Event) -> bool {
 
 /// Returns true if the event is a node's transition to leader.
 pub fn is_election_win(event: &Event) -> bool {
-    event.role == Role::Leader && matches!(event.fact, EventKind::State { .. })
+    let is_role_change = matches!(event.fact, EventKind::State { .. });
+    is_role_change && event.role == Role::Leader
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use super::{binary_path, clean_command, free_port, shorten_client_path, unescape_paths};
 
+/// The reply to the request `session`, with which the client gets an id for its writes. It includes the newline.
 pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
 
 /// The status reply of node_1, the leader of a three-node cluster in which node_3 is down.
@@ -140,7 +141,8 @@ pub fn mock_leader() -> MockNode {
 
 /// Swaps the names node_1 and node_2 in a status reply, so that node_2 is the leader.
 pub fn swap_nodes_1_and_2(status: &str) -> String {
-    status.replace("node_1", "node_0").replace("node_2", "node_1").replace("node_0", "node_2")
+    let placeholder = "node_0";
+    status.replace("node_1", placeholder).replace("node_2", "node_1").replace(placeholder, "node_2")
 }
 
 /// Returns an address on which nothing listens. Each call returns a different one.
@@ -175,7 +177,7 @@ pub fn assert_success_with_path(output: &Output, expected_stdout: &str) {
 }
 
 /// Asserts that the client exited with `code` and printed an error that contains all `parts`. The error must be one
-/// line. If one of `parts` includes a `help:` line, the error must be two lines.
+/// line. If one of `parts` contains a newline followed by `help: `, the error must be two lines.
 #[track_caller]
 pub fn assert_failure(output: &Output, code: i32, parts: &[&str]) {
     let stderr = utf8(&output.stderr);
@@ -186,7 +188,7 @@ pub fn assert_failure(output: &Output, code: i32, parts: &[&str]) {
 }
 
 /// Asserts that the client gave up retrying, and that its error contains all `parts`. The error must consist of a
-/// summary line, an indented line for each node tried, and a `help:` line.
+/// summary line, an indented line for each node tried, and a `help:` line. The exit code must be 1.
 #[track_caller]
 pub fn assert_gave_up(output: &Output, parts: &[&str]) {
     const LINE_LIMIT: usize = 250;
@@ -194,6 +196,7 @@ pub fn assert_gave_up(output: &Output, parts: &[&str]) {
     // Shorten the client's path in the `help:` line, so that a long path cannot fail the length check below.
     let stderr = shorten_client_path(utf8(&output.stderr));
     let lines: Vec<&str> = stderr.lines().skip_while(|line| is_progress_message(line)).collect();
+    // `attempts` is everything between the first and the last line.
     let [summary, attempts @ .., help] = &lines[..] else { panic!("expected at least two lines: {stderr}") };
 
     assert!(summary.starts_with("client: ") && summary.len() < LINE_LIMIT, "{stderr}");

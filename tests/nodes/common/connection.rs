@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use super::TEST_TIMEOUT;
 
-/// Needs only one open file, because some tests have dozens of connections, and macOS allows 256 files by default.
+/// Reads and writes through one socket. A clone for writing would be a second open file, but some tests have dozens of
+/// connections, and macOS allows only 256 open files by default.
 pub struct Connection {
     pub reader: BufReader<TcpStream>,
 }
@@ -49,7 +50,8 @@ impl Connection {
     }
 }
 
-/// Calls `read`, while another thread writes one byte to `stream` per `interval`.
+/// Calls `read`, while another thread writes one byte to `stream` per `interval`. This imitates a client that is
+/// too slow to finish its request.
 ///
 /// A single thread would have to alternate between writes and reads that time out. That fails on Windows, where a
 /// socket must not be used after a timeout.
@@ -58,6 +60,7 @@ pub fn while_sending_slowly<T>(mut stream: &TcpStream, interval: Duration, read:
         // Nothing is sent on this channel. It disconnects when `read` has returned, which stops the writing thread.
         let (_stop_on_drop, stop_signal) = channel::<()>();
         scope.spawn(move || {
+            // Sleep for `interval`, but wake up and stop as soon as the channel disconnects.
             while stop_signal.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
                 if stream.write_all(b"x").is_err() {
                     break;

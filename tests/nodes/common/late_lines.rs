@@ -1,7 +1,7 @@
 //! Collects the nodes' output, and waits for lines that are late.
 //!
-//! A node prints its log lines in a separate thread, and the test reads them in another. So a test can get a reply, or
-//! a later line of another node, before it has the line that caused it.
+//! A node first *logs* a line, which only queues it. Another thread of the node *prints* it, and a thread of the test
+//! reads it. So a line can be late: for example, a test may have the reply to an append, but not yet the COMMIT line.
 //!
 //! - To check that a line is printed, call [`TestCluster::wait_for_log_lines`].
 //! - Before counting lines, or checking that one is absent, call [`TestCluster::flush_log_lines`].
@@ -28,7 +28,7 @@ pub fn collect_lines(
     lines: &Arc<Mutex<Vec<String>>>,
     delay: Duration,
 ) -> JoinHandle<()> {
-    // Read in a separate thread, so that the delay does not block the node's output.
+    // The first thread reads each line at once, so that the delay does not block the node's output.
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         for line in BufReader::new(stream).lines().map_while(Result::ok) {
@@ -36,6 +36,7 @@ pub fn collect_lines(
         }
     });
 
+    // The second thread holds each line back until it is due.
     let lines = lines.clone();
     thread::spawn(move || {
         for (due_at, line) in receiver {
@@ -46,30 +47,37 @@ pub fn collect_lines(
 }
 
 impl TestCluster {
-    /// Waits until [`TestCluster::log_lines`] has every line that the running nodes have logged so far. It sends
-    /// requests that log nothing. The nodes must print marks (a line number and a checksum on each line) and no
-    /// colours, as they do by default.
+    /// Waits until [`TestCluster::log_lines`] has every line that the running nodes have logged so far. The call itself
+    /// makes the nodes log nothing.
+    ///
+    /// It asks each node for its last line, and waits until the same text is printed. The answer has a *mark* (a line
+    /// number and a checksum) and no colours, so the nodes must print their lines that way too, as they do by default.
     #[track_caller]
     pub fn flush_log_lines(&self) {
         for node in self.running_nodes() {
             let newest_line =
                 self.wait_until(&format!("node {node} sends its recent lines"), || self.newest_line(node));
             self.wait_until(&format!("the line {newest_line:?}"), || {
-                lock_lines(&self.nodes[node - 1].stdout_lines).iter().rposition(|line| *line == newest_line)
+                let printed_lines = lock_lines(&self.nodes[node - 1].stdout_lines);
+                printed_lines.contains(&newest_line).then_some(())
             });
         }
     }
 
     /// Asks the node for the last line that it has logged. It may not have printed that line yet.
     fn newest_line(&self, node: usize) -> Option<String> {
-        // The raft loop answers `status` between two steps, so it has then logged the lines of all earlier steps.
+        // This request only serves to wait. Once the node answers, it has logged everything that it did before.
         self.status(node)?;
 
-        // The reply announces the number of past lines, and the lines follow. Skip all but the last one.
+        // `watch` requests the log lines. The option `past` includes the recent ones, and `marks` adds their marks.
         let mut watcher = self.connect(node).ok()?;
         watcher.send("watch past marks").ok()?;
-        let Ok(Answer::Watching { past, .. }) = Answer::decode(&watcher.read_line().ok()?) else { return None };
-        for _ in 1..past {
+        let reply = watcher.read_line().ok()?;
+        let Ok(Answer::Watching { past: recent_line_count, .. }) = Answer::decode(&reply) else { return None };
+
+        // The recent lines follow the reply. Skip all but the last one.
+        let skipped_count = recent_line_count.saturating_sub(1);
+        for _ in 0..skipped_count {
             watcher.read_line().ok()?;
         }
         watcher.read_line().ok()
@@ -79,6 +87,7 @@ impl TestCluster {
 #[test]
 fn flush_waits_for_the_late_lines_of_all_nodes() {
     let mut cluster = TestCluster::new_stopped(2, &[]);
+    // Node 2's lines arrive later than node 1's, so it is not enough to wait for the first node.
     for node in [1, 2] {
         cluster.line_delay = Duration::from_millis(300 * node as u64);
         cluster.start_node(node);

@@ -1,31 +1,42 @@
-//! Linux-only test helpers. They limit and measure a node's resources, and build libraries for `LD_PRELOAD`.
+//! Helpers that need Linux. They limit and measure a node's resources, and change how the system behaves for a node.
+//!
+//! For the latter, a test names a library in the environment variable `LD_PRELOAD`. The functions of that library then
+//! replace those of the C library in the node, for example to make each sync slow.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::fd::AsRawFd;
 use std::process::Command;
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 
-use raft_lab::text::unpoisoned;
+use super::{TestCluster, binary_path, replace_program};
 
-use super::{TestCluster, binary_path, lock_lines, replace_program};
-
-/// Wraps a node's command in a shell that first runs `limit`, such as `ulimit -n 200`.
+/// Wraps a node's command in a shell that first runs `limit`. With `ulimit -n 200`, `node 1` becomes:
+///
+/// ```text
+/// sh -c 'ulimit -n 200; exec "$0" "$@"' node 1
+/// ```
 pub fn with_resource_limit(command: &Command, limit: &str) -> Command {
-    replace_program("sh", &["-c", &format!(r#"{limit}; exec "$0" "$@""#), &binary_path("node")], command)
+    // `$0` is the first argument after the script, and `$@` is the rest.
+    let script = format!(r#"{limit}; exec "$0" "$@""#);
+    replace_program("sh", &["-c", &script, &binary_path("node")], command)
 }
 
-/// Compiles the file `preload.rs` in `tests/nodes/{dir}` to a shared library, once. Returns the value for `LD_PRELOAD`.
+/// Returns the value of `LD_PRELOAD` for the library whose source is `preload.rs` in `tests/nodes/{dir}`. The first
+/// call for a `dir` compiles it.
 ///
 /// That variable cannot hold a path with a space or a colon. So this process keeps the library open, and the value is
 /// the path of the file descriptor in `/proc`.
 pub fn preload_library(dir: &'static str) -> String {
-    static BUILT: Mutex<BTreeMap<&str, File>> = Mutex::new(BTreeMap::new());
-    let descriptor = unpoisoned(BUILT.lock()).entry(dir).or_insert_with(|| build_library(dir)).as_raw_fd();
-    format!("/proc/{}/fd/{descriptor}", std::process::id())
+    static LIBRARIES_BY_DIR: Mutex<BTreeMap<&str, File>> = Mutex::new(BTreeMap::new());
+
+    // A failed build poisons the lock, but leaves the map intact.
+    let mut libraries = LIBRARIES_BY_DIR.lock().unwrap_or_else(PoisonError::into_inner);
+    let library = libraries.entry(dir).or_insert_with(|| build_library(dir));
+    format!("/proc/{}/fd/{}", std::process::id(), library.as_raw_fd())
 }
 
-/// Compiles the library, opens it, and deletes its path. The open file remains readable.
+/// Compiles the library and opens it. Deletes its path, so that no file is left behind. The open file remains readable.
 fn build_library(dir: &str) -> File {
     let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
     let library = format!("{}/{dir}-{}.so", env!("CARGO_TARGET_TMPDIR"), std::process::id());
@@ -43,13 +54,7 @@ fn build_library(dir: &str) -> File {
 pub fn proc_status_value(cluster: &TestCluster, node: usize, field: &str) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", cluster.pid(node))).unwrap_or_default();
     // A line looks like `VmRSS:    4096 kB`.
-    let value = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
-    let number = value.and_then(|rest| rest.split_whitespace().next()).and_then(|number| number.parse().ok());
+    let after_colon = status.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    let number = after_colon.and_then(|text| text.split_whitespace().next()?.parse().ok());
     number.unwrap_or_else(|| cluster.fail(&format!("no {field} in the /proc status of node {node}")))
-}
-
-impl TestCluster {
-    pub fn last_log_line(&self, node: usize) -> String {
-        lock_lines(&self.nodes[node - 1].stdout_lines).last().cloned().unwrap_or_default()
-    }
 }

@@ -1,20 +1,29 @@
 //! Adds marks to hand-written log lines. A *mark* is the line number and checksum that a node prints at the end of each
-//! log line.
+//! log line, such as `#28njgd` here:
+//!
+//! ```text
+//! node_1  | 11:35:42.564 node_1 t1  FOLLOWER  APPEND     7@1 "hello" from leader node_2 #28njgd
+//! ```
 
 use std::collections::BTreeMap;
 
 use raft_lab::event::mark::{Mark, Marker};
 
 /// Appends a valid mark to every line that comes from a node, replacing any existing mark. Other lines get no mark.
-/// Each node's lines are numbered separately, and its numbering restarts at each START line.
+/// Each node's lines are numbered separately, and its numbering restarts at each START line, which is the first line
+/// of a process.
 pub fn add_marks(text: &str) -> String {
+    // A `Marker` generates the marks for the lines of one process, in order.
     let mut markers: BTreeMap<&str, Marker> = BTreeMap::new();
     let mut output = String::new();
     for line in text.lines().map(Mark::strip) {
         // Skip the `node_1  | ` prefix that Docker Compose adds.
-        let unprefixed = line.split_once("| ").map_or(line, |(_, unprefixed)| unprefixed);
-        // The node's name follows the 13 characters of `HH:MM:SS.mmm `.
-        let Some(node) = unprefixed.get(13..19).filter(|node| node.starts_with("node_")) else {
+        let unprefixed = match line.split_once("| ") {
+            Some((_, after_prefix)) => after_prefix,
+            None => line,
+        };
+        let name_range = "HH:MM:SS.mmm ".len().."HH:MM:SS.mmm node_1".len();
+        let Some(node) = unprefixed.get(name_range).filter(|node| node.starts_with("node_")) else {
             output.push_str(&format!("{line}\n"));
             continue;
         };
@@ -23,7 +32,8 @@ pub fn add_marks(text: &str) -> String {
         if unprefixed.contains(" START ") {
             *marker = Marker::default();
         }
-        output.push_str(&format!("{line} {}\n", marker.next(unprefixed)));
+        let mark = marker.next(unprefixed);
+        output.push_str(&format!("{line} {mark}\n"));
     }
     output
 }

@@ -74,7 +74,7 @@ pub struct TestCluster {
     dir: TempDir,
     /// The environment variables for all nodes. Of two with the same name, the later one applies.
     settings: Vec<(String, String)>,
-    /// How long the test holds back each line of the nodes that it starts. See `late_lines.rs`.
+    /// An artificial delay of the nodes' output, which exposes a test that does not wait for it. See `late_lines.rs`.
     line_delay: Duration,
 }
 
@@ -142,6 +142,7 @@ impl TestCluster {
 
     /// Creates a cluster, but starts none of its nodes.
     pub fn new_stopped(size: usize, settings: &[(&str, &str)]) -> TestCluster {
+        // The test's own settings come last, so that they override the defaults.
         let all_settings = [("FAULTS", "on")].iter().chain(&FAST_TIMERS).chain(settings);
         TestCluster {
             nodes: (0..size).map(|_| Node::default()).collect(),
@@ -156,8 +157,8 @@ impl TestCluster {
     /// candidate, so that the leader varies between test runs.
     pub fn start_first_election(&self) {
         let running = self.running_nodes();
-        let candidate = running[usize::from(self.ports[0]) % running.len()];
-        self.start_election(candidate);
+        let random_index = usize::from(self.ports[0]) % running.len();
+        self.start_election(running[random_index]);
     }
 
     /// Waits until `node` is connected to all running nodes, and then injects an election timeout on it. Skips the
@@ -169,9 +170,10 @@ impl TestCluster {
             (connected_peer_count + 1 == running.len()).then_some(())
         });
 
-        let faults_setting = self.settings.iter().rfind(|(name, _)| name == "FAULTS");
-        let faults_enabled = faults_setting.is_some_and(|(_, value)| value == "on");
+        let last_faults_setting = self.settings.iter().rfind(|(name, _)| name == "FAULTS");
+        let faults_enabled = last_faults_setting.is_some_and(|(_, value)| value == "on");
         if faults_enabled && self.leader().is_none() {
+            // If this fails, a real timeout starts the election later.
             let _ = self.inject_fault(node, "timeout");
         }
     }
@@ -185,7 +187,7 @@ impl TestCluster {
 
     /// Returns the member list, in the format `1=127.0.0.1:…,2=127.0.0.1:…`.
     pub fn peer_list(&self) -> String {
-        let members = self.ports.iter().zip(1..).map(|(port, node)| format!("{node}=127.0.0.1:{port}"));
+        let members = (1..=self.size()).map(|node| format!("{node}={}", self.address(node)));
         members.collect::<Vec<_>>().join(",")
     }
 
@@ -239,8 +241,8 @@ impl TestCluster {
             let _ = process.child.kill();
             let _ = process.child.wait();
 
-            // On Windows, the fault `crash --for` restarts the node as a new process, which `kill` above misses. Close
-            // stdin to make that process exit too.
+            // On Windows, a node that restarts itself after a simulated crash is a new process, and no longer `child`.
+            // It has the same stdin, so closing that makes it exit too.
             drop(process.stdin);
             for reader in process.output_readers {
                 let _ = reader.join();
@@ -269,6 +271,8 @@ impl TestCluster {
     pub fn take_exit_status(&mut self, node: usize) -> Option<ExitStatus> {
         let process = self.nodes[node - 1].process.as_mut()?;
         let Ok(Some(status)) = process.child.try_wait() else { return None };
+
+        // The process has exited, so this only reads the rest of its output, and marks the node as stopped.
         self.kill(node);
         Some(status)
     }
@@ -279,7 +283,6 @@ impl TestCluster {
         node.process.is_some() && !node.paused.load(Ordering::Relaxed)
     }
 
-    /// Returns the ids of the running nodes.
     pub fn running_nodes(&self) -> Vec<usize> {
         (1..=self.size()).filter(|node| self.is_running(*node)).collect()
     }
@@ -326,6 +329,7 @@ impl Drop for TestCluster {
     }
 }
 
+/// Locks the lines, even if a thread has panicked while it held the lock.
 fn lock_lines(lines: &Mutex<Vec<String>>) -> MutexGuard<'_, Vec<String>> {
     unpoisoned(lines.lock())
 }

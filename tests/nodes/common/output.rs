@@ -9,7 +9,7 @@ use super::{TestCluster, lock_lines};
 
 impl TestCluster {
     /// Returns the node's log lines without their marks. Includes the lines from before any restart, but may lack the
-    /// newest ones: see `late_lines.rs`.
+    /// newest ones, which are still on their way. [`TestCluster::flush_log_lines`] waits for those.
     pub fn log_lines(&self, node: usize) -> Vec<String> {
         lock_lines(&self.nodes[node - 1].stdout_lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
@@ -17,6 +17,12 @@ impl TestCluster {
     /// Like [`TestCluster::log_lines`], but keeps the marks.
     pub fn marked_log_lines(&self, node: usize) -> Vec<String> {
         lock_lines(&self.nodes[node - 1].stdout_lines).clone()
+    }
+
+    /// Returns the last of [`TestCluster::marked_log_lines`], or an empty string.
+    #[cfg(target_os = "linux")] // no other test needs it
+    pub fn last_log_line(&self, node: usize) -> String {
+        lock_lines(&self.nodes[node - 1].stdout_lines).last().cloned().unwrap_or_default()
     }
 
     /// Returns the lines of the node's standard error.
@@ -38,8 +44,7 @@ impl TestCluster {
         });
     }
 
-    /// Returns the most recent log lines of all nodes, sorted by time and without heartbeats. The full output of a
-    /// failed test is saved to `all.log` in the cluster's directory.
+    /// Returns the most recent log lines of all nodes, sorted by time and without heartbeats.
     pub fn recent_output(&self) -> String {
         const MAX_LINES: usize = 300;
         let output = self.merged_output();

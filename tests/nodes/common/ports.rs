@@ -10,19 +10,20 @@ use super::UNIQUE_NUMBER_COUNTER;
 const LOWEST_PORT: u16 = 12_000;
 const PORT_COUNT: usize = 18_000;
 
-/// Returns a free loopback port. The port is below the ephemeral range, so the OS cannot assign it to an outgoing
-/// connection while a node restarts.
+/// Returns a free loopback port. It is below the range that the OS uses for outgoing connections, so no such
+/// connection can take it while a node restarts.
 pub fn free_port() -> u16 {
     find_free_port_range(1)
 }
 
-/// Returns the first of `count` consecutive free ports. Within this process, no port is returned twice.
+/// Returns the first of `count` consecutive free ports. Each call continues after the ports of the previous one, so
+/// this process gets a port twice only after it has gone through all [`PORT_COUNT`] of them.
 pub fn find_free_port_range(count: usize) -> u16 {
-    // This offset makes concurrent test processes start at different ports.
+    // Concurrent test processes often have consecutive ids. The factor moves their first ports apart.
     let process_offset = process::id() as usize * 61;
     loop {
-        let number = UNIQUE_NUMBER_COUNTER.fetch_add(count, Ordering::Relaxed) + process_offset;
-        let first = LOWEST_PORT + (number % PORT_COUNT) as u16;
+        let offset = UNIQUE_NUMBER_COUNTER.fetch_add(count, Ordering::Relaxed) + process_offset;
+        let first = LOWEST_PORT + (offset % PORT_COUNT) as u16;
         if (first..first + count as u16).all(is_free) {
             return first;
         }
@@ -32,8 +33,8 @@ pub fn find_free_port_range(count: usize) -> u16 {
 /// Probes a port by connecting. Binding would create a listener, which another test's child process could inherit and
 /// keep open.
 fn is_free(port: u16) -> bool {
-    // An open port accepts at once, so a short timeout is enough. It also avoids the 2 s that Windows takes to refuse a
-    // connection.
+    // A port in use accepts at once, so a short timeout is enough. It also avoids the 2 s that Windows takes to refuse
+    // a connection.
     let address = SocketAddr::from(([127, 0, 0, 1], port));
     TcpStream::connect_timeout(&address, Duration::from_millis(50)).is_err()
 }

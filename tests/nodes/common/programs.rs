@@ -1,9 +1,10 @@
 //! Locates the `node` and `client` binaries, and builds commands that run them.
 //!
-//! The environment variable `PROGRAMS` names a directory with other binaries to test. `.ci/run` uses it for those of
-//! the Docker image.
+//! The environment variable `PROGRAMS` names a directory with other binaries to test. `.ci/run` uses it to test the
+//! binaries of the Docker image.
 //!
-//! To start a program without the caller's settings, use [`clean_command`], not `Command::env_clear`.
+//! To start a program without the caller's settings, use [`clean_command`]. `Command::env_clear` alone would also
+//! remove the variables that the OS needs.
 
 use std::env::{self, consts::EXE_SUFFIX};
 use std::ffi::OsStr;
@@ -28,6 +29,8 @@ pub fn binary_path(name: &str) -> String {
 /// It quotes a path that has special characters: `'path'` on Unix, and `& 'path'` for PowerShell.
 pub fn shorten_client_path(text: &str) -> String {
     let path = binary_path("client");
+
+    // The path `it's` is `& 'it''s'` for PowerShell, and `'it'\''s'` on Unix.
     let powershell_quoted = format!("& '{}'", path.replace('\'', "''"));
     let unix_quoted = format!("'{}'", path.replace('\'', r"'\''"));
     text.replace(&powershell_quoted, "client").replace(&unix_quoted, "client").replace(&path, "client")
@@ -58,8 +61,8 @@ pub fn temp_dir_env(path: &Path) -> [(&str, &Path); 2] {
 
 /// Copies the binary `name` to `destination`, so that a test can run the copy.
 ///
-/// On Unix, this runs `cp`, so that the test process never opens the copy for writing. Otherwise another test's child
-/// process could inherit the open file, and executing the copy would fail with "text file busy".
+/// Unix refuses to run a file that any process has open for writing ("text file busy"). If the test process wrote the
+/// copy itself, a child that another test starts at that moment would inherit the open file. So `cp` writes it.
 pub fn copy_program(name: &str, destination: &Path) {
     let source = binary_path(name);
     let is_copied = if cfg!(unix) {
@@ -71,10 +74,16 @@ pub fn copy_program(name: &str, destination: &Path) {
 }
 
 /// Returns a copy of `command` that runs `program` instead, such as a shell. The copy keeps the environment. Its
-/// arguments are `leading_arguments`, followed by the original arguments.
+/// arguments are `leading_arguments`, followed by the original arguments. Its three standard streams are pipes.
 pub fn replace_program(program: &str, leading_arguments: &[&str], command: &Command) -> Command {
     let mut replaced = clean_command(program);
-    replaced.envs(command.get_envs().filter_map(|(key, value)| Some((key, value?))));
+    for (name, value) in command.get_envs() {
+        // A variable that `command` removes has no value.
+        if let Some(value) = value {
+            replaced.env(name, value);
+        }
+    }
+
     replaced.args(leading_arguments).args(command.get_args());
     replaced.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     replaced

@@ -67,6 +67,7 @@ impl Proxy {
 
     /// Closes all connections. Until [`Proxy::repair`] is called, new connections are closed at once.
     pub fn cut(&self) {
+        // While this lock is held, no new connection is set up.
         let mut sockets = self.link.sockets.lock().unwrap();
         self.link.is_up.store(false, Ordering::SeqCst);
         for socket in sockets.drain(..) {
@@ -80,7 +81,8 @@ impl Proxy {
 }
 
 impl Link {
-    /// Connects a new client to the server. Closes the client's socket if the link is cut or the server is unreachable.
+    /// Connects a new client to the server. If the link is cut or the server is unreachable, it drops `client`, which
+    /// closes the socket.
     fn connect(&self, client: TcpStream, server_address: SocketAddr) {
         // Hold the lock until both sockets are in the list, so that a concurrent `cut` closes them too.
         let mut sockets = self.sockets.lock().unwrap();
@@ -101,7 +103,9 @@ fn spawn_forwarder(from: &TcpStream, to: &TcpStream, traffic: Arc<Traffic>) {
     let mut to = to.try_clone().unwrap();
     thread::spawn(move || {
         let mut buffer = [0; 8192];
-        while let Ok(len @ 1..) = from.read(&mut buffer) {
+        while let Ok(len) = from.read(&mut buffer)
+            && len > 0
+        {
             if to.write_all(&buffer[..len]).is_err() {
                 break;
             }

@@ -13,7 +13,6 @@ use raft_lab::wire::client::{Answer, NodeStatus};
 use super::{Connection, TestCluster};
 
 impl TestCluster {
-    /// Opens a connection to a node.
     pub fn connect(&self, node: usize) -> io::Result<Connection> {
         Connection::open(self.address(node))
     }
@@ -59,7 +58,8 @@ impl TestCluster {
         self.running_nodes().into_iter().filter_map(|node| self.status(node)).collect()
     }
 
-    /// Returns the id that the next entry of `leader` gets. It depends on how many elections there have been.
+    /// Returns the id that the next entry of `leader` gets. A test cannot hard-code it, because every election
+    /// changes the term, and every new leader adds an entry.
     pub fn next_entry_id(&self, leader: usize) -> EntryId {
         let status = self.wait_until("the leader reports its status", || self.status(leader));
         EntryId::new(status.last.index + 1, status.term)
@@ -78,21 +78,26 @@ impl TestCluster {
         self.wait_until("a majority follows a leader", || {
             let leader = self.leader()?;
             let reported_leaders = self.available_statuses().into_iter().filter_map(|status| status.leader);
-            let supporter_count = reported_leaders.filter(|node| node.0 as usize == leader).count();
+            let supporter_count = reported_leaders.filter(|reported| reported.0 as usize == leader).count();
             (supporter_count > self.size() / 2).then_some(leader)
         })
     }
 
-    /// Waits until every node is up and trusted. A node is *trusted* once the cluster has recorded the id of its disk.
-    /// Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
+    /// Waits until every node is up and trusted.
+    ///
+    /// This extends the Raft paper: a node that has lost its disk has forgotten its votes and entries, so the others
+    /// must ignore it. To notice that, the cluster records the id of each node's disk, after which the node is
+    /// *trusted*. Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
     pub fn wait_until_all_nodes_trusted(&self) {
-        let trusts_all_peers = |node| {
-            let Some(status) = self.status(node) else { return false };
-            let are_all_trusted = status.untrusted.is_some_and(|untrusted| untrusted.is_empty());
-            let are_all_up = status.peers.iter().all(|(_, is_up)| *is_up);
-            are_all_trusted && are_all_up
-        };
-        self.wait_until("every node is up and trusted", || (1..=self.size()).all(trusts_all_peers).then_some(()));
+        self.wait_until("every node is up and trusted", || {
+            (1..=self.size()).all(|node| self.reports_all_up_and_trusted(node)).then_some(())
+        });
+    }
+
+    fn reports_all_up_and_trusted(&self, node: usize) -> bool {
+        let Some(status) = self.status(node) else { return false };
+        let Some(untrusted_nodes) = status.untrusted else { return false };
+        untrusted_nodes.is_empty() && status.peers.iter().all(|(_, is_up)| *is_up)
     }
 
     /// Makes the cluster trust `node` again after the node has lost its disk.
@@ -101,9 +106,12 @@ impl TestCluster {
         self.wait_until("the node is readmitted", || {
             let reply = self.first_reply_line(self.leader()?, &format!("readmit node_{node}"))?;
 
-            // `unknown` means that the request may have been committed. In that case the cluster no longer refuses the
-            // node, so a retry gets `error not-refused`. Count that as success.
-            may_have_succeeded |= reply.starts_with("unknown ");
+            // `unknown` means that the request may have been committed.
+            if reply.starts_with("unknown ") {
+                may_have_succeeded = true;
+            }
+
+            // If it was, the node is trusted again, and a retry gets `not-refused`: there is nothing to readmit.
             let has_succeeded_earlier = may_have_succeeded && reply.starts_with("error not-refused ");
             (reply.starts_with("ok ") || has_succeeded_earlier).then_some(())
         });
@@ -115,7 +123,8 @@ impl TestCluster {
             self.running_nodes().into_iter().find_map(|node| self.try_open_session(node))
         });
 
-        let request = format!("append {session} 1 {}", quote(text));
+        let sequence_number = 1;
+        let request = format!("append {session} {sequence_number} {}", quote(text));
         self.wait_until(&format!("{request} is committed"), || {
             self.running_nodes().into_iter().find_map(|node| self.try_append(node, &request))
         })
@@ -133,7 +142,8 @@ impl TestCluster {
         }
     }
 
-    /// Returns the committed strings in the node's local copy of the log, each in the format `2@1 "SET 5"`.
+    /// Returns the committed strings in the node's local copy of the log. A *string* is an entry that a client has
+    /// appended. Each has the format `2@1 "SET 5"`: the index, the term and the text.
     pub fn committed_strings(&self, node: usize) -> Option<Vec<String>> {
         let mut strings = Vec::new();
         let mut next_index = 1;
@@ -144,7 +154,8 @@ impl TestCluster {
             let Ok(Answer::End { next, commit }) = Answer::decode(&last_line) else { return None };
 
             strings.append(&mut page);
-            if next > commit {
+            let is_last_page = next > commit;
+            if is_last_page {
                 return Some(strings);
             }
             next_index = next;

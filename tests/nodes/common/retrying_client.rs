@@ -20,7 +20,8 @@ pub struct RetryingClient {
     /// The index in `nodes` of the node that receives the next request.
     current_node: usize,
     connection: Option<Connection>,
-    session: String,
+    /// The session id. The first write requests it.
+    session: Option<String>,
     /// The sequence number of the latest write.
     last_sequence: u64,
 }
@@ -32,7 +33,7 @@ impl RetryingClient {
             current_node: first_node % nodes.len(),
             nodes,
             connection: None,
-            session: String::new(),
+            session: None,
             last_sequence: 0,
         }
     }
@@ -45,31 +46,39 @@ impl RetryingClient {
     /// Like [`Self::append`], but for any write request, such as `put`. The request line is `VERB SESSION SEQUENCE
     /// ARGUMENTS`.
     pub fn write(&mut self, verb: &str, arguments: &str, deadline: Instant) -> Result<EntryId, String> {
-        if self.session.is_empty() {
-            let reply = self.request_with_retries("session", deadline)?;
-            let Answer::Session(session) = reply else {
-                return Err(format!("unexpected reply to session: {reply:?}"));
-            };
-            self.session = session.to_string();
-        }
+        let session = self.open_session_once(deadline)?;
 
         self.last_sequence += 1;
-        let request = format!("{verb} {} {} {arguments}", self.session, self.last_sequence);
+        let request = format!("{verb} {session} {} {arguments}", self.last_sequence);
         match self.request_with_retries(&request, deadline)? {
             Answer::Appended(id) => Ok(id),
             other => Err(format!("unexpected reply to {request}: {other:?}")),
         }
     }
 
+    fn open_session_once(&mut self, deadline: Instant) -> Result<String, String> {
+        if let Some(session) = &self.session {
+            return Ok(session.clone());
+        }
+
+        let reply = self.request_with_retries("session", deadline)?;
+        let Answer::Session(session) = reply else {
+            return Err(format!("unexpected reply to session: {reply:?}"));
+        };
+        self.session = Some(session.to_string());
+        Ok(session.to_string())
+    }
+
     /// Sends `request` until a node gives a definite reply, or until `deadline`. Follows redirects, and tries the next
     /// node after a temporary failure.
     fn request_with_retries(&mut self, request: &str, deadline: Instant) -> Result<Answer, String> {
         loop {
+            // The index of the node that a redirect names. Without one, the client tries the next node.
             let redirect_target = match self.try_request(request) {
                 Some(Answer::Redirect { address, .. }) => {
                     self.nodes.iter().position(|node| node.to_string() == address)
                 }
-                // Linux refuses to start a thread while the process calls `exec`, as `crash --for` does.
+                // A node that restarts itself may briefly report this, because Linux starts no thread during `exec`.
                 Some(Answer::Error { code: ErrorCode::TooManyConnections, .. }) => None,
                 Some(Answer::Error { code: ErrorCode::NoLeader | ErrorCode::Busy, .. }) => None,
                 // The outcome is unknown. A retry is safe, because the cluster applies a write only once.
@@ -100,7 +109,7 @@ impl RetryingClient {
         let connection = self.connection.as_mut()?;
         connection.send(request).ok()?;
 
-        // Reject a line without a newline, because it may be truncated, such as `ok 1` instead of `ok 12@3`.
+        // Reject a line without a newline, because it may be only the beginning of the reply.
         let line = connection.read_line_with_newline().ok()?;
         let complete_line = line.strip_suffix('\n')?;
         Answer::decode(complete_line).ok()

@@ -1,5 +1,5 @@
-//! Provides sample text, and selects the cases that a test runs. By default, a test runs a random sample. With the
-//! environment variable `FULL=1`, it runs all cases.
+//! Keeps the tests fast: a test with many cases runs only a random sample of them, unless the environment variable
+//! `FULL` is 1. Also generates non-ASCII text.
 
 use std::env;
 
@@ -37,9 +37,9 @@ pub fn sample_unless_full<T>(items: impl IntoIterator<Item = T>, count: usize, s
     random_subset(items, if is_full_run() { usize::MAX } else { count }, seed)
 }
 
-/// Returns a string of `bytes` bytes, or up to three less, whose characters have 3, 2, 4 and 1 bytes.
-pub fn multibyte_text(bytes: usize) -> String {
+/// Returns a string of `max_len` bytes, or up to three less. It mixes characters of every UTF-8 length.
+pub fn multibyte_text(max_len: usize) -> String {
     // These four characters have 10 bytes in total.
-    let text = "語я🙂x".repeat(bytes.div_ceil(10));
-    text[..text.floor_char_boundary(bytes)].to_owned()
+    let text = "語я🙂x".repeat(max_len.div_ceil(10));
+    text[..text.floor_char_boundary(max_len)].to_owned()
 }

@@ -18,6 +18,7 @@ impl TempDir {
         let number = UNIQUE_NUMBER_COUNTER.fetch_add(1, Ordering::Relaxed);
         let path = parent.join(format!("raft-lab-test-{}-{number}", process::id()));
 
+        // An earlier process with the same id may have left this directory behind.
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         TempDir(path)
@@ -38,7 +39,7 @@ impl Drop for TempDir {
     }
 }
 
-/// Copies the files of a node's data directory.
+/// Copies the files of a node's data directory, which has no subdirectories.
 pub fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(Result::unwrap) {

@@ -1,7 +1,8 @@
-//! Runs the client in a pseudo-terminal, and reconstructs the screen from its output. Requires python3.
+//! The client redraws its output in place if that is a terminal. To test this, a [`Terminal`] runs the client in a
+//! pseudo-terminal, and reconstructs the screen from its output. Rust's standard library cannot create one, so this
+//! requires python3.
 
 use std::io::{Read, Write};
-use std::num::ParseIntError;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::str::Chars;
@@ -13,20 +14,26 @@ use super::{TEST_TIMEOUT, binary_path, poll, wait_until};
 
 /// A Python script that runs a program in a pseudo-terminal. The first argument is a shell command that sets up the
 /// terminal. The remaining arguments are the program and its arguments.
-///
-/// The script restores the default SIGINT handler, so that Ctrl-C works. If the tests run as a background job, they
-/// inherit an ignored SIGINT from the shell.
-///
-/// Before Python 3.10, `pty.spawn` returns only when a read fails. On Linux, a read fails once the program has exited.
-/// On macOS, it returns no data instead, so the script's `read` function turns an empty result into an error.
-const PTY_SCRIPT: &str = "import os, pty, signal, sys
+const PTY_SCRIPT: &str = r#"
+import os, pty, signal, sys
+
+# Before Python 3.10, pty.spawn returns only when a read fails. On Linux, that happens once the program has exited.
+# On macOS, the read returns no data instead, so turn that into an error.
 def read(terminal):
     data = os.read(terminal, 1024)
     if not data:
         raise OSError('closed')
     return data
+
+# Make Ctrl-C work. If the tests run as a background job, they inherit an ignored SIGINT from the shell.
 signal.signal(signal.SIGINT, signal.SIG_DFL)
-pty.spawn(['sh', '-c', sys.argv[1] + '\\nexec \"$@\"', 'sh'] + sys.argv[2:], read)";
+
+# The first argument after a shell script is its name, and "$@" is the rest.
+setup, *program = sys.argv[1:]
+script = setup + '\nexec "$@"'
+script_name = 'sh'
+pty.spawn(['sh', '-c', script, script_name] + program, read)
+"#;
 
 const ESCAPE: char = '\x1b';
 
@@ -46,22 +53,27 @@ impl Terminal {
         Terminal::start_with_paths(setup, &[], arguments)
     }
 
-    /// Like [`Terminal::start_with_setup`], but also passes `paths` as environment variables.
+    /// Like [`Terminal::start_with_setup`], but also passes `paths` as environment variables. `setup` can then use
+    /// a path without escaping it, as in `exec > "$LOG"`.
     pub fn start_with_paths(setup: &str, paths: &[(&str, &Path)], arguments: &[&str]) -> Terminal {
         require_program("python3");
 
         let mut command = Command::new("python3");
         command.envs(paths.iter().copied());
-        command.args(["-c", PTY_SCRIPT, setup, &binary_path("client")]).args(arguments).env_remove("COLUMNS");
-        command.env("TERM", "xterm").env("NO_COLOR", "1").stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.spawn().unwrap();
+        command.args(["-c", PTY_SCRIPT, setup, &binary_path("client")]).args(arguments);
+        command.env("TERM", "xterm").env("NO_COLOR", "1");
+        // This variable would override the width of the terminal.
+        command.env_remove("COLUMNS");
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
 
         let mut stdout = child.stdout.take().unwrap();
         let output = Arc::new(Mutex::new(Vec::new()));
         let shared_output = output.clone();
         thread::spawn(move || {
             let mut bytes = [0; 4096];
-            while let Ok(count @ 1..) = stdout.read(&mut bytes) {
+            while let Ok(count) = stdout.read(&mut bytes)
+                && count > 0
+            {
                 shared_output.lock().unwrap().extend(&bytes[..count]);
             }
         });
@@ -136,6 +148,8 @@ struct Screen {
     saved_row: usize,
 }
 
+struct UnknownCode;
+
 impl Screen {
     fn print(&mut self, character: char) {
         match character {
@@ -150,8 +164,7 @@ impl Screen {
         }
     }
 
-    /// Returns an error for an unknown code.
-    fn apply_escape_code(&mut self, code: &str) -> Result<(), ParseIntError> {
+    fn apply_escape_code(&mut self, code: &str) -> Result<(), UnknownCode> {
         match code {
             // Save or restore the cursor.
             "7" => self.saved_row = self.cursor_row,
@@ -163,15 +176,22 @@ impl Screen {
                 self.rows.drain(self.cursor_row..);
                 self.rows.push(String::new());
             }
-            // `[nA` moves the cursor up by n rows.
-            _ => self.cursor_row -= code.trim_matches(['[', 'A']).parse::<usize>()?,
+            // The only other known code moves the cursor up: `[3A` by three rows.
+            _ => {
+                let digits = code.trim_matches(['[', 'A']);
+                let Ok(row_count) = digits.parse::<usize>() else { return Err(UnknownCode) };
+                self.cursor_row -= row_count;
+            }
         }
         Ok(())
     }
 }
 
 /// Reads the code after an [`ESCAPE`]: either `[` and everything up to and including the next letter, or a single
-/// character. Returns `None` if no letter has arrived yet, because the code may then be incomplete.
+/// character.
+///
+/// Returns `None` if no letter has arrived yet, because a code with `[` is then incomplete. A code such as `8` is held
+/// back too, and takes effect only when a letter follows somewhere in the output.
 fn read_escape_code(rest: &mut Chars) -> Option<String> {
     let letter_index = rest.as_str().find(|c: char| c.is_ascii_alphabetic())?;
     let length = if rest.as_str().starts_with('[') { letter_index + 1 } else { 1 };

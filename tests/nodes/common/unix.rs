@@ -6,11 +6,14 @@ use std::sync::atomic::Ordering;
 
 use super::TestCluster;
 
-/// Sends a signal, such as `STOP`, to processes. A negative pid means a process group. This uses the shell's built-in
-/// `kill`, because its arguments are the same on every Unix.
+/// Sends a signal, such as `STOP`, to processes. A pid with a minus sign, such as `"-123"`, means a process group.
+/// This uses the shell's built-in `kill`, because its arguments are the same on every Unix.
 pub fn send_signal(signal: &str, pids: &[impl ToString]) {
     let pids: Vec<String> = pids.iter().map(ToString::to_string).collect();
-    let status = Command::new("sh").args(["-c", "kill -s \"$0\" -- \"$@\"", signal]).args(&pids).status();
+
+    // `$0` is the first argument after the script, which is the signal. `$@` is the rest.
+    let script = r#"kill -s "$0" -- "$@""#;
+    let status = Command::new("sh").args(["-c", script, signal]).args(&pids).status();
     assert!(status.is_ok_and(|status| status.success()), "cannot send {signal} to {pids:?}");
 }
 
@@ -42,7 +45,7 @@ impl TestCluster {
 
     /// Freezes the node with SIGSTOP.
     pub fn pause(&self, node: usize) {
-        self.signal(&[node], "STOP");
+        self.signal_nodes("STOP", &[node]);
         // Wait for the signal to take effect. On a busy machine, the node may keep replying for about 20 ms after the
         // signal was sent.
         self.wait_until("the node's process has stopped", || is_stopped(self.pid(node)).then_some(()));
@@ -50,10 +53,11 @@ impl TestCluster {
 
     /// Resumes the given nodes at the same time.
     pub fn resume_all(&self, nodes: &[usize]) {
-        self.signal(nodes, "CONT");
+        self.signal_nodes("CONT", nodes);
     }
 
-    fn signal(&self, nodes: &[usize], signal: &str) {
+    /// Sends `STOP` or `CONT`, and records whether the nodes are now paused.
+    fn signal_nodes(&self, signal: &str, nodes: &[usize]) {
         let pids: Vec<u32> = nodes.iter().map(|node| self.pid(*node)).collect();
         send_signal(signal, &pids);
         for node in nodes {
@@ -62,11 +66,15 @@ impl TestCluster {
     }
 }
 
-/// Returns the id of a user without privileges if the test runs as root, to whom permissions and limits do not apply.
+/// File permissions and limits do not apply to root. So if the test runs as root, this returns the id of an ordinary
+/// user, as whom the test can run a node. Otherwise it returns `None`.
 pub fn unprivileged_user() -> Option<u32> {
+    // The id needs no account on this machine.
     const UID: u32 = 61_234;
-    let can_switch_user = Command::new("true").uid(UID).status().is_ok();
-    can_switch_user.then_some(UID)
+
+    // Only root can start a program as another user.
+    let is_root = Command::new("true").uid(UID).status().is_ok();
+    is_root.then_some(UID)
 }
 
 /// Makes `command` run as `user`, if there is one.

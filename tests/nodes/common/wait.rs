@@ -1,7 +1,7 @@
 //! Waits for a condition by polling.
 //!
 //! A wait consists of two functions: `observe` reads the current state, and `is_done` checks it. They are separate so
-//! that a timeout can report the last state, as Awaitility's `until` and Gomega's `Eventually` do.
+//! that a timeout can report the last state.
 
 use std::fmt::Debug;
 use std::thread;
@@ -31,12 +31,12 @@ pub fn wait_at_most<T: Debug>(
     state
 }
 
-/// Returns the first state that satisfies `is_done`, or else the state after `timeout`. Use it directly only for a
-/// failure message that needs more than that state.
+/// Returns the first state that satisfies `is_done`, or else the state after `timeout`. Unlike [`wait_until`], it
+/// never fails the test, so the caller can write a more detailed failure message.
 pub fn poll<T>(timeout: Duration, mut observe: impl FnMut() -> T, is_done: impl Fn(&T) -> bool) -> T {
     let deadline = Instant::now() + timeout;
     loop {
-        // Read the clock first. If this thread is stalled past the deadline, it then still observes once more.
+        // Read the clock before the state, so that a timeout is always based on a state from after the deadline.
         let is_last_attempt = Instant::now() >= deadline;
         let state = observe();
         if is_done(&state) || is_last_attempt {
