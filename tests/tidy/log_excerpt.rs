@@ -1,7 +1,11 @@
-//! Checks that the log lines in README.md are real output.
+//! Checks that the log lines in README.md are real output. Docker Compose prints the container's name before each:
 //!
-//! Each log line ends with a `Mark`, which consists of a line number and a checksum. The mark and the line's text
-//! together yield a *run id*, which identifies the process that printed the line. Editing the text changes the run id.
+//! ```text
+//! node_1  | 11:35:42.564 node_1 t1  FOLLOWER  APPEND     7@1 "hello" from leader node_2 #28njgd
+//! ```
+//!
+//! The *mark* `#28njgd` is a line number and a sum: the checksum of the line, plus a *run id* that identifies the
+//! process. Subtracting the checksum recovers the run id. For an edited line, that gives a different id.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +13,11 @@ use raft_lab::event::mark::Mark;
 
 use crate::project::read;
 
-/// Compose prints a container's name and a `|` before each line. All lines of a container must have the same run id.
-/// Those of the container `lab` are from a restarted node.
+/// All lines of a container must have the same run id.
 #[test]
 fn readme_log_lines_are_unedited() {
     let readme = read("README.md");
+    // The container `lab` prints the lines of a node after its restart, which is a process with its own run id.
     let compose_lines = readme.lines().filter(|line| line.starts_with("node_") || line.starts_with("lab "));
 
     let mut run_ids_by_container = BTreeMap::<&str, Vec<_>>::new();
@@ -25,8 +29,10 @@ fn readme_log_lines_are_unedited() {
     let line_count: usize = run_ids_by_container.values().map(Vec::len).sum();
     assert!(line_count >= 10, "README.md has no excerpt of `docker compose up`");
     for (container, run_ids) in run_ids_by_container {
+        // A single line proves nothing, because there is no other id to compare it with.
+        let are_ids_equal = run_ids.iter().all(|run_id| *run_id == run_ids[0]);
         assert!(
-            run_ids.len() > 1 && run_ids.iter().all(|run_id| *run_id == run_ids[0]),
+            run_ids.len() > 1 && are_ids_equal,
             "README.md must show at least two lines of {container}, all unedited and from the same process"
         );
     }

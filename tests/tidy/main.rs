@@ -1,12 +1,12 @@
 //! Enforces the project rules that can be checked automatically. `src/lib.rs` gives the reasons for them. The checks
 //! scan the files as text. Each failure names the file and the fix.
 //!
-//! - `repository.rs`: the top level, dependencies, the length of files and the names of threads.
-//! - `determinism.rs`: the modules that the simulation runs.
+//! - `repository.rs`: a tidy root directory, no dependencies, short files, and a name for every thread.
+//! - `determinism.rs`: no I/O, time or randomness in the modules that the simulation runs.
 //! - `imports.rs`: which module may import which.
-//! - `references.rs`: the files, functions, pages and headings that comments, messages and the manual name.
-//! - `shell_commands.rs`: the commands in the manual and in messages.
-//! - `log_excerpt.rs`: the log lines in README.md.
+//! - `references.rs`: no reference to a file, function or heading that does not exist.
+//! - `shell_commands.rs`: the commands in the manual and in messages work in every user's shell.
+//! - `log_excerpt.rs`: the log lines in README.md are unedited.
 //!
 //! `project.rs` reads the files, and `rust_source.rs` scans Rust code.
 

@@ -12,22 +12,21 @@ pub fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// Reads each file in or under `roots` whose name ends with one of `suffixes`, and returns the texts by path.
-pub fn read_files(roots: &[&str], suffixes: &[&str]) -> BTreeMap<String, String> {
+/// Reads each file in or under `locations` whose name ends with one of `suffixes`, and returns the texts by path.
+pub fn read_files(locations: &[&str], suffixes: &[&str]) -> BTreeMap<String, String> {
     let mut texts = BTreeMap::new();
-    for path in roots.iter().flat_map(|path| files_under(path)) {
+    for path in locations.iter().flat_map(|location| files_under(location)) {
         if suffixes.iter().any(|suffix| path.ends_with(suffix)) {
             let text = read(&path);
             texts.insert(path, text);
         }
     }
 
-    assert!(!texts.is_empty(), "no file under {roots:?} ends with {suffixes:?}");
+    assert!(!texts.is_empty(), "no file under {locations:?} ends with {suffixes:?}");
     texts
 }
 
-/// Lists a directory recursively, or returns `path` itself if it is no directory. Skips hidden files, such as the
-/// `._NAME` files of macOS.
+/// Lists a directory recursively, or returns `path` itself if it is not a directory. Skips hidden files.
 fn files_under(path: &str) -> Vec<String> {
     let full_path = root().join(path);
     if !full_path.is_dir() {

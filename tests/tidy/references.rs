@@ -1,5 +1,5 @@
-//! Checks that what comments, messages and the manual refer to exists: files, functions, pages and headings. A *page*
-//! is a Markdown file.
+//! Comments, messages and the manual refer to files, functions and headings by name. The compiler does not notice when
+//! one of those is renamed, so these tests check the references. A *page* is a Markdown file.
 
 use std::fs;
 
@@ -7,7 +7,8 @@ use crate::fail_if_any;
 use crate::project::{read, read_files, root};
 use crate::rust_source::text_before;
 
-/// Checks only the names of Rust files. The pages are searched as well as comments.
+/// Each name of a Rust file must belong to an existing file, whether it appears in a page or in a comment of Rust or
+/// JavaScript code.
 #[test]
 fn files_mentioned_in_comments_exist() {
     let sources = read_files(&["README.md", "src", "client", "tests"], &[".rs", ".md", ".js"]);
@@ -27,6 +28,7 @@ fn files_mentioned_in_comments_exist() {
     fail_if_any(errors, "These files were renamed or deleted. Update the references.");
 }
 
+/// Returns the words of the line that end with `.rs`, without a leading `../` or `./`.
 fn rust_file_names(line: &str) -> impl Iterator<Item = &str> {
     let is_path_char = |c: char| c.is_ascii_alphanumeric() || "_/.-".contains(c);
     line.split(move |c| !is_path_char(c))
@@ -35,7 +37,11 @@ fn rust_file_names(line: &str) -> impl Iterator<Item = &str> {
 }
 
 /// A doc comment that traces an operation from function to function. Each step names a file in backticks, followed by
-/// functions of that file.
+/// functions of that file:
+///
+/// ```text
+/// //! 2. In `node/raft_loop/mod.rs`, `run_once` reads the inbox, and `dispatch_request` routes the request.
+/// ```
 struct CodeTour {
     doc_file: &'static str,
     heading: &'static str,
@@ -56,16 +62,19 @@ fn functions_mentioned_in_code_tours_exist() {
         let after_heading = text.lines().skip_while(|line| !line.contains(heading)).skip(1);
         let tour: String = after_heading.take_while(|line| line.starts_with("//!")).collect();
 
-        let mut file = String::new();
+        // The file that the tour has named last. The functions that follow belong to it.
+        let mut current_file = String::new();
         let mut function_count = 0;
-        // Every second piece is between backticks.
-        for name in tour.split('`').skip(1).step_by(2) {
-            if name.ends_with(".rs") || name.ends_with(".js") {
-                file = format!("{path_prefix}{name}");
-            } else if name.chars().all(|c| c.is_ascii_alphabetic() || c == '_') {
+        let names_in_backticks = tour.split('`').skip(1).step_by(2);
+        for name in names_in_backticks {
+            let is_file_name = name.ends_with(".rs") || name.ends_with(".js");
+            let is_function_name = name.chars().all(|c| c.is_ascii_alphabetic() || c == '_');
+            if is_file_name {
+                current_file = format!("{path_prefix}{name}");
+            } else if is_function_name {
                 function_count += 1;
-                if !read(&file).lines().any(|line| defines_function(line, name)) {
-                    errors.push(format!("{doc_file}: {file} has no function {name}"));
+                if !read(&current_file).lines().any(|line| defines_function(line, name)) {
+                    errors.push(format!("{doc_file}: {current_file} has no function {name}"));
                 }
             }
         }
@@ -106,10 +115,8 @@ fn markdown_links_are_valid() {
 /// `target` is `FILE`, `FILE#ANCHOR` or `#ANCHOR`, relative to the page with the link.
 fn link_target_exists(target: &str, page_path: &str) -> bool {
     let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
-    let mut full_path = root().join(page_path);
-    if !file.is_empty() {
-        full_path.set_file_name(file);
-    }
+    let page = root().join(page_path);
+    let full_path = if file.is_empty() { page } else { page.parent().unwrap().join(file) };
     if anchor.is_empty() {
         return full_path.exists();
     }
@@ -130,17 +137,14 @@ fn pages_and_sections_named_in_code_exist() {
     let mut errors = Vec::new();
     let mut section_count = 0;
     for (path, text) in read_files(&["src", "client", "docker-compose.yml"], &[".rs", ".js", ".yml", "Dockerfile"]) {
-        // A reference may span lines. So join the lines of comments and strings, without their escapes and backticks.
-        let text = text.replace(['\\', '`'], "");
-        let words: Vec<&str> = text.split_whitespace().filter(|word| !["//", "///", "//!"].contains(word)).collect();
-
+        let words = words_without_markup(&text);
         for (index, word) in words.iter().enumerate() {
             let Some(page) = page_path_at_start_of(word) else { continue };
             let section = section_at_end_of(&words[..index]);
             if section.is_some() {
                 section_count += 1;
             }
-            if !page_exists(&page, section.as_deref()) {
+            if !page_and_section_exist(&page, section.as_deref()) {
                 errors.push(format!("{path}: {page} {}", section.unwrap_or_default()));
             }
         }
@@ -148,6 +152,14 @@ fn pages_and_sections_named_in_code_exist() {
 
     assert!(section_count >= 7, "only {section_count} sections found: the scanner is broken");
     fail_if_any(errors, "Keep the page or heading, because the messages of released versions may name it, too.");
+}
+
+/// Splits a file into words, because a reference may continue on the next line. Omits what could then interrupt it:
+/// comment signs, backticks and backslashes. For example, `/// See \"Size\"` becomes `See` and `"Size"`.
+fn words_without_markup(text: &str) -> Vec<String> {
+    let text = text.replace(['\\', '`'], "");
+    let is_comment_sign = |word: &str| ["//", "///", "//!"].contains(&word);
+    text.split_whitespace().filter(|word| !is_comment_sign(word)).map(str::to_owned).collect()
 }
 
 /// Returns `client/docs/log.md` for a word such as `client/docs/log.md).`.
@@ -161,21 +173,27 @@ fn page_path_at_start_of(word: &str) -> Option<String> {
 }
 
 /// Returns `A missing entry` if the words end with `"A missing entry" in`.
-fn section_at_end_of(words: &[&str]) -> Option<String> {
+fn section_at_end_of(words: &[String]) -> Option<String> {
+    // Look back only far enough for a long heading, and not through the whole file.
     const MAX_WORDS: usize = 20;
     let last_words = words[words.len().saturating_sub(MAX_WORDS)..].join(" ");
-    let before_closing_quote = last_words.strip_suffix("\" in")?;
-    before_closing_quote.rsplit('"').next().map(str::to_owned)
+
+    let before_closing_quote = last_words.strip_suffix(r#"" in"#)?;
+    let heading = match before_closing_quote.rsplit_once('"') {
+        Some((_, after_opening_quote)) => after_opening_quote,
+        None => before_closing_quote,
+    };
+    Some(heading.to_owned())
 }
 
-/// If `section` is given, the page must also have that heading.
-fn page_exists(page_path: &str, section: Option<&str>) -> bool {
+fn page_and_section_exist(page_path: &str, section: Option<&str>) -> bool {
     let Ok(text) = fs::read_to_string(root().join(page_path)) else { return false };
     let Some(section) = section else { return true };
     text.lines().any(|line| line.trim_start_matches('#').strip_prefix(' ') == Some(section))
 }
 
-/// Messages of released versions send the reader to these places, and remain in saved log output.
+/// Earlier releases print messages that name these sections. A user may still have such a message in saved log output,
+/// so the sections must stay, even if the current code no longer names them.
 #[test]
 fn pages_and_sections_named_by_releases_exist() {
     for (page, text) in [

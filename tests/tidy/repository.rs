@@ -7,7 +7,7 @@ use crate::fail_if_any;
 use crate::project::{read, read_files, root};
 
 /// Every Rust file must have fewer lines than this.
-const MAX_LINES: usize = 800;
+const LINE_LIMIT: usize = 800;
 
 /// Hidden files and directories are allowed too.
 const ALLOWED_AT_TOP_LEVEL: &[&str] =
@@ -17,6 +17,7 @@ const ALLOWED_AT_TOP_LEVEL: &[&str] =
 #[test]
 fn project_has_no_dependencies() {
     let packages = read("Cargo.lock").matches("[[").count();
+    // The one package is this project itself.
     assert_eq!(packages, 1, "Cargo.lock lists a dependency, but the project and its tests may use only std");
     assert!(!root().join("build.rs").exists(), "build scripts are not allowed: `cargo build` must only compile");
 }
@@ -43,7 +44,7 @@ fn files_are_short() {
     let mut errors = Vec::new();
     for (path, text) in read_files(&["src", "client", "tests"], &[".rs"]) {
         let line_count = text.lines().count();
-        if line_count >= MAX_LINES {
+        if line_count >= LINE_LIMIT {
             errors.push(format!("{path}: {line_count} lines"));
         }
     }

@@ -5,11 +5,13 @@ use crate::project::read_files;
 
 /// A piece of text counts as a command if one of its words is in `PROGRAMS`, or starts with one of `LOCAL_URLS`.
 const PROGRAMS: &[&str] = &["docker", "docker-compose", "cargo", "client", "curl", "printf"];
+/// The second is the start of addresses such as `127.0.0.1:12341`, where Docker Compose serves the web page.
 const LOCAL_URLS: &[&str] = &["localhost:", "127.0.0.1:1234"];
 
-/// A command with such syntax needs one of `SHELL_NAMES` in the text above it.
+/// A command with such syntax needs one of `SHELL_NAMES` in the text above it. `'{"` is the start of a JSON argument,
+/// such as `'{"a": 1}'`.
 const SHELL_SPECIFIC_SYNTAX: &[&str] =
-    &[" < ", "$(", "'{\"", "printf ", "; do ", " && ", "$env:", "foreach ", "Invoke-"];
+    &[" < ", "$(", r#"'{""#, "printf ", "; do ", " && ", "$env:", "foreach ", "Invoke-"];
 const SHELL_NAMES: &[&str] = &["bash", "zsh", "PowerShell", "Linux"];
 
 /// The commands must work in bash, zsh and PowerShell. For example, an interactive zsh treats a trailing `# comment` as
@@ -30,6 +32,8 @@ fn commands_can_be_pasted_into_every_shell() {
             command_count += commands.len();
 
             let mut problems: Vec<&str> = commands.iter().flat_map(|command| problems_of(command, &context)).collect();
+            // PowerShell takes the colon for a part of the variable's name. This is checked in the whole line, because
+            // `commands_in` may cut a command at the quote before `$PWD`.
             if line.contains("$PWD:") {
                 problems.push("PowerShell needs ${PWD}:");
             }
@@ -46,13 +50,24 @@ fn commands_can_be_pasted_into_every_shell() {
     );
 }
 
-/// What a reader sees above the current line. A *block* is a paragraph, a table or a Markdown code block.
+/// What a reader sees above the current line. A *block* is a paragraph, a table or a Markdown code block. The last line
+/// of the preceding block *introduces* it:
+///
+/// ~~~text
+/// Start the cluster.
+/// In bash:              <- introduces the code block
+///
+/// ```
+/// cargo build           <- the context of this line is "In bash:\ncargo build"
+/// ```
+/// ~~~
 #[derive(Default)]
 struct Context<'a> {
-    /// The last line of the preceding block, and the current block up to and including the current line.
+    /// The introduction, and the current block up to and including the current line. A newline precedes each line of
+    /// the block.
     text: String,
-    /// The line that `text` will start with if the current block ends here.
-    last_line: &'a str,
+    /// The latest line of text, which will introduce the next block.
+    next_introduction: &'a str,
     in_code_block: bool,
 }
 
@@ -62,19 +77,25 @@ impl<'a> Context<'a> {
             self.in_code_block = !self.in_code_block;
         }
 
-        let ends_block = line.trim().is_empty() || line == "```";
-        if !ends_block {
+        let is_between_blocks = line.trim().is_empty() || line == "```";
+        if !is_between_blocks {
             self.text.push('\n');
             self.text.push_str(line);
-            self.last_line = line;
+            self.next_introduction = line;
             return;
         }
 
-        self.text = self.last_line.to_owned();
-        // The last line of a code block does not introduce the paragraph below it.
+        self.text = self.next_introduction.to_owned();
+        // An introduction lasts across empty lines, but a fence uses it up. So after a closing fence and an empty line,
+        // the next paragraph has no introduction.
         if !line.is_empty() {
-            self.last_line = "";
+            self.next_introduction = "";
         }
+    }
+
+    /// Returns true if a line of the current code block, up to the current line, starts with `#`.
+    fn has_comment_line_in_code_block(&self) -> bool {
+        self.in_code_block && self.text.contains("\n#")
     }
 }
 
@@ -85,6 +106,7 @@ fn commands_in(line: &str, path: &str, context: &Context) -> Vec<String> {
     const ESCAPED_QUOTE: &str = "\u{1}";
     let line = line.replace("\\\"", ESCAPED_QUOTE);
 
+    // In a YAML file or a Dockerfile, the command is often in a comment. The leading `#` is not a part of it.
     let without_comment_sign = line.trim_start_matches([' ', '#']);
     let pieces: Vec<&str> = if context.in_code_block {
         vec![&line]
@@ -106,10 +128,7 @@ fn problems_of(command: &str, context: &Context) -> Vec<&'static str> {
     let unquoted = strip_quoted_text(command);
     let mut problems = Vec::new();
 
-    // Log lines end with a checksum such as `#18gjek`, so a `#` before a digit does not start a comment.
-    let has_trailing_comment = unquoted.split(" #").skip(1).any(|rest| !rest.starts_with(|c: char| c.is_ascii_digit()));
-    let follows_comment_line = context.in_code_block && context.text.contains("\n#");
-    if has_trailing_comment || follows_comment_line {
+    if has_trailing_comment(&unquoted) || context.has_comment_line_in_code_block() {
         problems.push("a comment in a command");
     }
 
@@ -117,8 +136,7 @@ fn problems_of(command: &str, context: &Context) -> Vec<&'static str> {
         problems.push("a prompt before a command");
     }
 
-    // The `?` of a URL's query is followed by a name. The one at the end of a question is not.
-    if unquoted.split('?').skip(1).any(|rest| rest.starts_with(char::is_alphanumeric)) {
+    if has_url_query(&unquoted) {
         problems.push("a ? outside quotes");
     }
 
@@ -129,6 +147,18 @@ fn problems_of(command: &str, context: &Context) -> Vec<&'static str> {
     }
 
     problems
+}
+
+/// A `#` before a digit starts no comment. It is the mark at the end of a log line, such as `#18gjek` for line 18.
+fn has_trailing_comment(command: &str) -> bool {
+    let mut texts_after_sign = command.split(" #").skip(1);
+    texts_after_sign.any(|text| !text.starts_with(|c: char| c.is_ascii_digit()))
+}
+
+/// The `?` of a URL's query is followed by a name. The one at the end of a question is not.
+fn has_url_query(command: &str) -> bool {
+    let mut texts_after_sign = command.split('?').skip(1);
+    texts_after_sign.any(|text| text.starts_with(char::is_alphanumeric))
 }
 
 /// Returns true for a command such as `HTTP_PORTS=9080-9082 docker compose up`.
@@ -163,35 +193,38 @@ fn strip_quoted_text(command: &str) -> String {
 }
 
 /// Each text that no Docker command may contain, with the reason.
-const AVOIDED_DOCKER_ARGUMENTS: &[(&str, &str)] = &[
+const AVOIDED_IN_DOCKER_COMMANDS: &[(&str, &str)] = &[
     (" --wait", "Compose 1 prints its usage instead, and exits with 0"),
+    // Compose calls its network `DIRECTORY_default`.
     ("_default", "the name of the network depends on the name of the directory"),
     ("docker rm ", "a container of that name may belong to another project"),
     ("logs --no-color", "it leaves the nodes' colours; pipe the output into the client"),
 ];
 
-/// The common start of the commands that run the image on the user's files, which they mount as `/w`.
+/// The common start of the commands that run the image on the user's files, which they mount as `/w`. The option `-l`
+/// clears a label of the image, with which `docker compose up` would show the command's output too.
 const DOCKER_RUN_WITH_MOUNT: &str = "docker run --rm -l com.docker.compose.project -v \"${PWD}:/w\" -w /w ";
 
 #[test]
 fn docker_commands_work_in_every_installation() {
     let mut errors = Vec::new();
-    let mut mount_count = 0;
+    let mut checked_run_count = 0;
     for (path, text) in read_files(&["README.md", "src", "client"], &[".md", ".rs"]) {
         for piece in text.split(['`', '\n']) {
             let Some(start) = piece.find("docker ") else { continue };
             let command = &piece[start..];
 
-            for (argument, reason) in AVOIDED_DOCKER_ARGUMENTS {
-                if command.contains(argument) {
+            for (avoided_text, reason) in AVOIDED_IN_DOCKER_COMMANDS {
+                if command.contains(avoided_text) {
                     errors.push(format!("{path}: {command}: {reason}"));
                 }
             }
 
-            let runs_client_with_mount = command.contains(":/w\" ") && command.contains(" raft-lab client");
+            let has_mount = command.contains(r#":/w" "#); // the end of `-v "${PWD}:/w"`
+            let runs_client_with_mount = has_mount && command.contains(" raft-lab client");
             let runs_shell = command.contains(" raft-lab sh ");
             if runs_client_with_mount || runs_shell {
-                mount_count += 1;
+                checked_run_count += 1;
                 if !command.starts_with(DOCKER_RUN_WITH_MOUNT) {
                     errors.push(format!("{path}: {command}: start with {DOCKER_RUN_WITH_MOUNT}"));
                 }
@@ -199,6 +232,6 @@ fn docker_commands_work_in_every_installation() {
         }
     }
 
-    assert!(mount_count >= 5, "only {mount_count} commands found: the scanner is broken");
+    assert!(checked_run_count >= 5, "only {checked_run_count} commands found: the scanner is broken");
     fail_if_any(errors, "This command fails or does harm for some users, or differs from the others.");
 }
