@@ -5,6 +5,9 @@
 //!
 //! The visited states form a tree, which stores only the moves between them. Each pass of the search walks down from
 //! the root, rebuilds the states of the deepest level by replaying the moves, and adds the next level.
+//!
+//! A state is added only if its hash is new. States that differ only by a *permutation*, a renumbering of the nodes,
+//! have the same *canonical* hash.
 
 use std::collections::HashMap;
 
@@ -33,6 +36,7 @@ pub struct SearchResult {
 /// Searches for the shortest continuation of `story` that reaches the story's goals. If the story has no goals,
 /// searches for a violation of any safety property.
 pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
+    // Play the story, to get the state at which the search starts.
     let mut cluster = VirtualCluster::default();
     let mut history = History::default();
     for line in Story::read(story).lines {
@@ -41,6 +45,7 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     }
     let initial_state = SearchState::new(ClusterState::from_cluster(&cluster), history);
 
+    // The ids of the nodes' data directories occur in the state too, so a permutation must know them.
     let disks: Vec<u64> = cluster.nodes.values().map(|node| node.config.disk.0).collect();
     let goal = SearchGoal::from_story(story, cluster.members())?;
     let problem = Problem { bounds, goal, permutations: Permutation::all(&disks) };
@@ -63,7 +68,7 @@ struct Search {
 const ROOT: usize = 0;
 
 /// A node of the search tree. It represents a state by the last move of the first path that reached it. To save memory,
-/// it does not contain the state itself. The search rebuilds each state by replaying the moves from the root.
+/// it does not contain the state itself.
 struct TreeNode {
     last_move: Move,
     /// The children are consecutive elements of `Search::tree`, starting at this index.
@@ -119,18 +124,20 @@ impl Search {
     /// Adds a level to the subtree at `tree_index`. `state` is the state of that tree node, and `path` has the moves
     /// from the root to it. If the goal is reached, `path` is extended to the goal.
     fn expand(&mut self, tree_index: usize, state: &SearchState, path: &mut Vec<Move>) -> Outcome {
+        // Each earlier pass has added one level, and `result.depth` counts those passes.
         let is_at_deepest_level = path.len() == self.result.depth;
         let outcome = if is_at_deepest_level {
             self.add_children(tree_index, state, path)
         } else {
-            self.expand_children(tree_index, state, path)
+            self.descend(tree_index, state, path)
         };
 
         self.tree[tree_index].exhausted = outcome == Outcome::Exhausted;
         outcome
     }
 
-    fn expand_children(&mut self, tree_index: usize, state: &SearchState, path: &mut Vec<Move>) -> Outcome {
+    /// Rebuilds the state of each existing child, and expands its subtree.
+    fn descend(&mut self, tree_index: usize, state: &SearchState, path: &mut Vec<Move>) -> Outcome {
         let first_child = self.tree[tree_index].first_child as usize;
         let child_count = usize::from(self.tree[tree_index].child_count);
 
@@ -174,6 +181,7 @@ impl Search {
                 continue;
             }
 
+            // Drop the messages that cannot matter, so that they do not make the state look new.
             next_state.cluster.prune_messages(permutations, goal.log_output());
             let is_new = self.visited.insert(next_state.canonical_hash(&self.problem));
             if is_new {
@@ -187,26 +195,29 @@ impl Search {
         self.result.states = self.tree.len();
 
         if self.tree.len() > bounds.states {
-            Outcome::TooManyStates
-        } else if child_count > 0 || is_last_move {
-            // After the last permitted move, the states were not compared with the visited states, so they may be new.
-            Outcome::MayGrow
-        } else {
-            Outcome::Exhausted
+            return Outcome::TooManyStates;
         }
+        if is_last_move {
+            // The next states were skipped above, but some may be new. `Exhausted` could report a complete search.
+            return Outcome::MayGrow;
+        }
+        if child_count > 0 { Outcome::MayGrow } else { Outcome::Exhausted }
     }
 }
 
 /// The key is the hash of a state without its messages. The value has one set of in-flight messages for each visited
 /// state with that hash.
 #[derive(Default)]
-struct VisitedStates(HashMap<u128, Vec<Box<[u64]>>>);
+struct VisitedStates(HashMap<u128, Vec<MessageSet>>);
+
+/// The sorted hashes of the messages in flight.
+type MessageSet = Box<[u64]>;
 
 impl VisitedStates {
     /// Records the state and returns true if it is new.
     ///
-    /// A state is not new if a visited state has the same nodes and a superset of its messages. Any message may be
-    /// lost, so the visited state can already reach everything that this state can.
+    /// A state is not new if a visited state is the same, except that it may have more messages in flight. Any message
+    /// may be lost, so the visited state can already reach everything that this state can.
     fn insert(&mut self, hash: CanonicalHash) -> bool {
         let message_sets = self.0.entry(hash.without_messages).or_default();
         if message_sets.iter().any(|visited_messages| is_subset(&hash.messages, visited_messages)) {

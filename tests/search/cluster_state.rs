@@ -18,7 +18,7 @@ use crate::policy::Window;
 use crate::raft::ready::{Effect, Input, Ready};
 use crate::raft::{Config, Raft};
 use crate::types::message::Message;
-use crate::types::{Command, Hello, NodeId, Persistent, Role};
+use crate::types::{Command, Hello, NodeId, Persistent, Role, Token};
 use crate::wire::peer;
 
 /// One transition of the model.
@@ -55,7 +55,7 @@ pub struct Node {
 pub struct Envelope {
     /// The sender and the receiver.
     pub link: Direction,
-    /// The sender's handshake, which identifies its cluster and disk.
+    /// The first line on the sender's connection. It has the ids of the sender's cluster and data directory.
     pub hello: Hello,
     pub message: Message,
     /// The message's hash under each permutation of the node ids, computed on first use.
@@ -75,18 +75,26 @@ pub struct ClusterState {
     pub events: Vec<Event>,
 }
 
+/// The time of every step, since the model has no clock.
+const NOW: Duration = Duration::ZERO;
+
+/// A token tells to which client request a reply belongs. The model ignores replies, so all requests use the same one.
+const TOKEN: Token = 0;
+
 impl ClusterState {
     pub fn from_cluster(cluster: &VirtualCluster) -> ClusterState {
         let copy_node = |node: &VirtualNode| Node {
             config: node.config.clone(),
             raft: node.raft.clone(),
+            // Only the writes that are synced would survive a crash.
             disk: node.synced.clone(),
             cached_hashes: OnceCell::new(),
         };
-        let envelopes = cluster.in_flight.iter().map(|envelope| Envelope {
-            link: envelope.link,
-            hello: envelope.hello,
-            message: peer::decode(&envelope.line).expect("nodes send valid messages"),
+        // The simulator keeps each message as a line of text.
+        let envelopes = cluster.in_flight.iter().map(|encoded| Envelope {
+            link: encoded.link,
+            hello: encoded.hello,
+            message: peer::decode(&encoded.line).expect("nodes send valid messages"),
             cached_hashes: OnceCell::new(),
         });
 
@@ -113,9 +121,9 @@ impl ClusterState {
             }
             Move::Append(id) => {
                 let command = Command::Append { session: None, text: format!("SET {}", id.0).into() };
-                self.step(id, Input::Propose { token: 0, command });
+                self.step(id, Input::Propose { token: TOKEN, command });
             }
-            Move::Read(id) => self.step(id, Input::Read { token: 0 }),
+            Move::Read(id) => self.step(id, Input::Read { token: TOKEN }),
             Move::Crash { id, undetected } => self.crash(id, undetected),
             Move::Restart(id) => self.restart(id),
         }
@@ -125,17 +133,20 @@ impl ClusterState {
         let forgets_vote = self.bug == Some(Bug::ForgetsVote);
         let node = self.node_mut(id);
         node.raft = None;
+        // At its next start, the node will find an existing data directory.
         node.config.new_disk = false;
         if forgets_vote {
             node.disk.voted_for = None;
         }
 
-        // Drop the messages from running nodes to the crashed node. Keep a message whose sender is also down, because
-        // it can still arrive after the restart.
+        // The crash closes the connections from the running nodes, and the messages on them are lost. As in
+        // `VirtualCluster`, a message from a node that is already down stays in flight, and can arrive after the
+        // restart.
         let running_nodes = self.running_nodes();
         self.in_flight.retain(|envelope| {
             let (sender, receiver) = envelope.link;
-            receiver != id || !running_nodes.contains(&sender)
+            let is_lost = receiver == id && running_nodes.contains(&sender);
+            !is_lost
         });
 
         for peer in running_nodes {
@@ -147,11 +158,13 @@ impl ClusterState {
     }
 
     fn restart(&mut self, id: NodeId) {
+        // A peer that still treats the crashed node as connected has missed the crash.
         let unaware_peers = self.peers_connected_to(id);
 
         let window = self.window;
         let node = self.node_mut(id);
-        let (mut raft, ready) = Raft::new(node.config.clone(), node.disk.clone(), None, Duration::ZERO);
+        let snapshot = None;
+        let (mut raft, ready) = Raft::new(node.config.clone(), node.disk.clone(), snapshot, NOW);
         raft.set_window(window);
         node.raft = Some(raft);
         if let Some(input) = self.handle_ready(id, ready) {
@@ -161,8 +174,8 @@ impl ClusterState {
         self.reconnect(id, &unaware_peers);
     }
 
-    /// Connects a restarted node to its peers: exchanges handshakes, then reports each link as connected. The
-    /// `unaware_peers` have missed the crash, so they exchange no handshake, and are not notified.
+    /// Connects a restarted node to its peers: first exchanges all handshakes, and only then reports the links as
+    /// connected. The `unaware_peers` have missed the crash, so they exchange no handshake, and are not notified.
     fn reconnect(&mut self, id: NodeId, unaware_peers: &[NodeId]) {
         let mut peers = self.running_nodes();
         peers.retain(|&peer| peer != id);
@@ -174,6 +187,7 @@ impl ClusterState {
             }
         }
 
+        // `why` is only printed. A real node passes the peer's address, so `Closed` is just a placeholder.
         let connected_to = |peer| Input::Peer { peer, state: PeerState::Connected, why: Reason::Closed };
         for &peer in &peers {
             self.step(id, connected_to(peer));
@@ -193,28 +207,35 @@ impl ClusterState {
         let mut next_input = Some(input);
         while let Some(input) = next_input {
             let Some(raft) = &mut self.node_mut(id).raft else { return };
-            let ready = raft.step(Duration::ZERO, vec![input]);
+            let ready = raft.step(NOW, vec![input]);
             next_input = self.handle_ready(id, ready);
         }
     }
 
-    /// Sends the messages and stores the records of one step. Returns the input for a follow-up step, if one is needed.
+    /// Carries out `ready`, the output of one step of the algorithm. Returns the input for a follow-up step, if one is
+    /// needed. The order is that of a real node, but the disk write takes no time.
     fn handle_ready(&mut self, id: NodeId, ready: Ready) -> Option<Input> {
+        // 1. Send the messages that need not wait for the disk: a leader's AppendEntries.
         let (early_messages, unsynced) = ready.split_at_sync();
         for (to, message) in early_messages {
             self.send(id, to, message);
         }
 
-        for record in unsynced.batch().iter().flat_map(|batch| &batch.records) {
-            self.node_mut(id).disk.apply(record.clone()).expect("the record is valid for the stored state");
+        // 2. Write the changes to the persistent state.
+        if let Some(batch) = unsynced.batch() {
+            for record in &batch.records {
+                self.node_mut(id).disk.apply(record.clone()).expect("the record is valid for the stored state");
+            }
         }
 
+        // 3. Do what had to wait for the write.
         let mut next_input = None;
         for effect in unsynced.after_sync() {
             match effect {
                 Effect::Send(to, message) => self.send(id, to, message),
                 Effect::Log(event) => self.events.push(event),
                 Effect::Step(input) => next_input = Some(input),
+                // The model has no clock, snapshots or state machine, and does not reply to clients.
                 _ => {}
             }
         }
@@ -228,7 +249,8 @@ impl ClusterState {
             return;
         }
 
-        // Take the cluster id from the sender's disk, because a node announces the id only after storing it.
+        // A node announces the id of its cluster only after storing it. In the middle of a step, it may know an id that
+        // is not stored yet, so take the id from its disk.
         let hello = Hello { cluster: self.nodes[&from].disk.identity.cluster, ..sender.hello() };
         let envelope = Envelope { link: (from, to), hello, message, cached_hashes: OnceCell::new() };
         self.in_flight.push(envelope.into());

@@ -1,15 +1,23 @@
-//! The goal at which the state-space search stops: a violation of a safety property, or certain log lines.
+//! The goal at which the state-space search stops: a violation of a safety property, or certain lines in the output
+//! that the nodes print.
 //!
-//! Goals are read from a *story*, a script for a simulated cluster, in lines such as `goal 7 see TRUNCATE`. The number
-//! counts the moves of the shortest solution, and is not used here. The text after `see` is a *claim*: an assertion
-//! that a node logs a certain line.
+//! Goals are read from the `goal` lines of a *story*, a script for a simulated cluster:
+//!
+//! ```text
+//! goal see t2 LEADER STATE
+//! goal 6 see t1 LEADER HEARTBEAT sent
+//! ```
+//!
+//! Each line is one *step*, and the steps must be completed in order. Only the text after `see` matters here. It is a
+//! *claim*: a pattern for a line that a node must print.
 
-use super::cluster_hash::LogOutput;
+use super::hashing::Permutation;
 use crate::event::Event;
 use crate::play::claims::{Claim, Finding};
 use crate::play::entries::Entries;
 use crate::play::judge;
 use crate::play::members::{Members, ReadClaim};
+use crate::types::NodeId;
 use crate::verify::property::Property;
 
 #[derive(Clone, Debug)]
@@ -17,15 +25,24 @@ pub enum SearchGoal {
     /// A violation of any safety property.
     AnyViolation,
     Violation(Property),
-    /// Log lines that must appear, as a sequence of steps. Each step is a list of claims, and is complete when every
-    /// claim has matched a log line.
-    LogLines(Vec<Vec<Claim>>),
+    LogLines(Vec<Step>),
+}
+
+/// A step is complete when each of its claims has matched a printed line.
+type Step = Vec<Claim>;
+
+/// Whether the goal depends on the lines that the nodes print. If it does not, the search can ignore whatever affects
+/// only those lines.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum LogOutput {
+    Matters,
+    Ignored,
 }
 
 impl SearchGoal {
     /// Parses the `goal` lines of a story. The text after `see` is one of:
     ///
-    /// - `judge: PROPERTY`, for a violation of that safety property;
+    /// - `judge: PROPERTY`, for a violation of that safety property, which is then the only goal;
     /// - `*: TEXT`, which is expanded into one claim per node;
     /// - a single claim.
     pub fn from_story(story: &str, members: Members) -> Result<SearchGoal, String> {
@@ -49,34 +66,39 @@ impl SearchGoal {
     }
 }
 
-fn parse_step(text: &str, members: Members) -> Result<Vec<Claim>, String> {
-    let claims: Vec<String> = match text.strip_prefix("*: ") {
+fn parse_step(text: &str, members: Members) -> Result<Step, String> {
+    let claim_texts: Vec<String> = match text.strip_prefix("*: ") {
         Some(text_for_each_node) => members.all().iter().map(|id| format!("{id}: {text_for_each_node}")).collect(),
         None => vec![text.to_string()],
     };
 
-    // The argument `false` makes each claim positive (`see`) rather than negative (`never`).
-    claims.iter().map(|claim| Claim::read(false, claim, members, None)).collect()
+    // A story can also forbid a line with `never`, and restrict the quoted strings in a claim. A goal does neither.
+    let is_never = false;
+    let allowed_strings = None;
+    claim_texts.iter().map(|claim_text| Claim::read(is_never, claim_text, members, allowed_strings)).collect()
 }
 
 /// How far a sequence of moves has advanced through the steps of [`SearchGoal::LogLines`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct GoalProgress {
-    pub completed_steps: usize,
-    /// Bit n is set if claim n of the current step has matched a log line.
+    completed_steps: usize,
+    /// Bit n is set if claim n of the current step has matched a printed line.
     matched_claims: u64,
 }
 
 impl GoalProgress {
-    /// Matches newly logged events against the steps. Returns true if all steps are complete.
-    pub fn advance(&mut self, steps: &[Vec<Claim>], events: &[Event]) -> bool {
+    /// Matches new events against the steps. An event is a printed line in structured form. Returns true if all steps
+    /// are complete.
+    pub fn advance(&mut self, steps: &[Step], events: &[Event]) -> bool {
         for event in events {
-            let Some(claims) = steps.get(self.completed_steps) else { return true };
+            if self.completed_steps == steps.len() {
+                break;
+            }
+            let claims = &steps[self.completed_steps];
 
             let text = event.to_string();
             for (index, claim) in claims.iter().enumerate() {
-                let only_line = std::iter::once((0, Some(event), text.as_str()));
-                if let Finding::Holds(_) = claim.check(only_line, &Entries::default()) {
+                if matches_line(claim, event, &text) {
                     self.matched_claims |= 1 << index;
                 }
             }
@@ -89,7 +111,25 @@ impl GoalProgress {
         self.completed_steps == steps.len()
     }
 
-    pub fn has_matched(&self, claim_index: u64) -> bool {
+    /// Packs the progress into one number for hashing, after renumbering the nodes with `permutation`.
+    ///
+    /// Only a step of the form `*: TEXT` can be partly matched, because any other step has a single claim. Its claim 0
+    /// is about node 1, claim 1 about node 2, and so on. So the matched claims are encoded as a set of nodes.
+    pub fn encode<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>, permutation: &Permutation) -> u64 {
+        let matched_nodes = nodes.filter(|id| self.has_matched(id.0 - 1));
+        ((self.completed_steps as u64) << 32) | permutation.encode_node_set(matched_nodes)
+    }
+
+    fn has_matched(&self, claim_index: u64) -> bool {
         self.matched_claims & (1 << claim_index) != 0
     }
+}
+
+/// `Claim::check` expects the whole output of a story, so this function passes it an output of one line.
+fn matches_line(claim: &Claim, event: &Event, text: &str) -> bool {
+    let line_index = 0;
+    let output = std::iter::once((line_index, Some(event), text));
+    // The search does not track which Raft entries contain the strings that a claim may quote.
+    let entries = Entries::default();
+    matches!(claim.check(output, &entries), Finding::Holds(_))
 }

@@ -1,41 +1,64 @@
-//! Hashing for the state-space search. Nodes, entries and disks are encoded as integers after the node ids are
-//! permuted. The search can then detect states that differ only in the numbering of the nodes.
+//! The state-space search must recognize states that differ only in the numbering of the nodes. So before it hashes a
+//! value, it renumbers the node ids in it with a [`Permutation`], and encodes the result as a `u64`.
 //!
-//! The encodings pack small numbers into one `u64`, as in `term << 40 | index << 24`. A *disk id* is the random id of a
-//! node's data directory. The cluster *registers* the disk id of each node in a log entry.
+//! Small numbers share one `u64`, as in `(term << 40) | (index << 24)`. The shifts only keep them apart.
+//!
+//! Two other ids also stand for nodes. Each node's data directory has a *disk id*. The first leader makes its disk id
+//! the *cluster id*, and *registers* that and the nodes' disk ids in a log entry.
 
 use crate::types::{ClusterId, Command, Entry, Identity, NodeId};
 
-/// A 128-bit hasher. Like Wang Yi's wyhash, it multiplies two 64-bit values and XORs the halves of the product.
+/// A fast hasher with a 128-bit result. The search keeps only the hashes of millions of states, so a collision would
+/// make it skip a state. The mixing step is that of Wang Yi's wyhash, and the constants are just irregular bit
+/// patterns.
 #[derive(Clone, Copy, Debug)]
-pub struct StateHasher(u64, u64);
+pub struct StateHasher {
+    high: u64,
+    low: u64,
+}
 
 impl StateHasher {
     pub fn new() -> StateHasher {
-        StateHasher(0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7344)
+        StateHasher { high: 0x243f_6a88_85a3_08d3, low: 0x1319_8a2e_0370_7344 }
     }
 
+    /// Mixes the value into both halves of the hash, in a different way for each.
     pub fn add(&mut self, value: u64) {
-        self.0 = multiply_and_fold(self.0 ^ value, 0xa076_1d64_78bd_642f).wrapping_add(value);
-        self.1 = multiply_and_fold(self.1 ^ value.rotate_left(31), 0xe703_7ed1_a0b4_28db).wrapping_add(self.0);
+        self.high = mix(self.high ^ value, 0xa076_1d64_78bd_642f).wrapping_add(value);
+        self.low = mix(self.low ^ value.rotate_left(31), 0xe703_7ed1_a0b4_28db).wrapping_add(self.high);
     }
 
     pub fn finish(self) -> u128 {
-        u128::from(self.0) << 64 | u128::from(self.1)
+        (u128::from(self.high) << 64) | u128::from(self.low)
     }
 }
 
-fn multiply_and_fold(a: u64, b: u64) -> u64 {
+/// Multiplies the values, and XORs the two halves of the product.
+fn mix(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
-    product as u64 ^ (product >> 64) as u64
+    (product as u64) ^ ((product >> 64) as u64)
 }
+
+/// Puts a *tag* in the top four bits of the value. Each variant of an enum gets its own tag, so that variants with
+/// equal contents have different hashes.
+pub fn tagged(tag: u64, value: u64) -> u64 {
+    (tag << 60) | value
+}
+
+// The encoding of a command has a flag for its kind. A no-op is encoded as 0.
+/// The lower bits hold the n of `SET n`.
+const SET_FLAG: u64 = 1 << 16;
+/// The lower bits hold a hash of the text.
+const OTHER_TEXT_FLAG: u64 = 1 << 17;
+/// The lower bits hold the cluster id and the set of registered nodes.
+const REGISTRATION_FLAG: u64 = 1 << 18;
 
 /// A renumbering of the nodes. No rule of Raft depends on the value of a node id, so renumbered states are equivalent.
 #[derive(Clone, Debug)]
 pub struct Permutation {
     /// The new ids of node_1, node_2 and so on.
     pub new_ids: Vec<u64>,
-    /// The disk ids of the nodes, in the same order.
+    /// The disk ids of the nodes, in the same order. They tell which node a cluster id stands for.
     pub disks: Vec<u64>,
 }
 
@@ -50,7 +73,9 @@ impl Permutation {
             let mut longer_lists = Vec::new();
             for list in &id_lists {
                 for id in (1..=size).filter(|id| !list.contains(id)) {
-                    longer_lists.push([list.as_slice(), &[id]].concat());
+                    let mut longer_list = list.clone();
+                    longer_list.push(id);
+                    longer_lists.push(longer_list);
                 }
             }
             id_lists = longer_lists;
@@ -69,11 +94,10 @@ impl Permutation {
 
     /// Encodes the nodes as a bit set.
     pub fn encode_node_set<'a>(&self, nodes: impl Iterator<Item = &'a NodeId>) -> u64 {
-        nodes.fold(0, |bits, id| bits | 1 << self.encode_node(*id))
+        nodes.fold(0, |bits, id| bits | (1 << self.encode_node(*id)))
     }
 
-    /// Encodes a cluster id as the new id of the cluster's first leader, or as 0 if there is no such node. This works
-    /// because the cluster id equals the disk id of the first leader.
+    /// A cluster id is the disk id of one node. Returns that node's new id, or 0 if there is no such node.
     pub fn encode_cluster(&self, cluster: Option<ClusterId>) -> u64 {
         let Some(ClusterId(first_leader_disk)) = cluster else { return 0 };
         let first_leader_index = self.disks.iter().position(|&disk| disk == first_leader_disk);
@@ -81,25 +105,26 @@ impl Permutation {
     }
 
     /// Encodes a cluster id together with the set of nodes that have a registered disk.
-    pub fn encode_identity(&self, Identity { cluster, disks }: &Identity) -> u64 {
-        self.encode_cluster(*cluster) << 32 | self.encode_node_set(disks.keys())
+    pub fn encode_identity(&self, identity: &Identity) -> u64 {
+        let Identity { cluster, disks } = identity;
+        (self.encode_cluster(*cluster) << 32) | self.encode_node_set(disks.keys())
     }
 
-    pub fn encode_entry(&self, Entry { id, command }: &Entry) -> u64 {
-        id.term << 40 | id.index << 24 | self.encode_command(command)
+    pub fn encode_entry(&self, entry: &Entry) -> u64 {
+        let Entry { id, command } = entry;
+        (id.term << 40) | (id.index << 24) | self.encode_command(command)
     }
 
-    /// Bits 16 to 18 distinguish the kinds of command.
     fn encode_command(&self, command: &Command) -> u64 {
         match command {
+            Command::Noop => 0,
             Command::Append { text, .. } => self.encode_appended_text(text),
-            // A no-op that registers the cluster id and the nodes' disks.
+            // The entry that registers the cluster id and the nodes' disks.
             Command::Names(registration) => {
                 let cluster = self.encode_cluster(registration.cluster);
                 let nodes = self.encode_node_set(registration.disks.keys());
-                1 << 18 | cluster << 8 | nodes
+                REGISTRATION_FLAG | (cluster << 8) | nodes
             }
-            Command::Noop => 0,
             other => unreachable!("the search never appends {other:?}"),
         }
     }
@@ -109,14 +134,14 @@ impl Permutation {
         if let Some(number) = text.strip_prefix("SET ")
             && let Ok(id) = number.parse()
         {
-            return 1 << 16 | self.encode_node(NodeId(id));
+            return SET_FLAG | self.encode_node(NodeId(id));
         }
 
-        // Any other text is hashed into the lowest 18 bits, with bit 17 always set.
-        let mut hash = 1 << 17;
+        // Any other text comes from the commands that set up the search. Hash it into the bits below its flag.
+        let mut hash = 0;
         for byte in text.bytes() {
-            hash = (hash * 31 + u64::from(byte)) & 0x3_ffff | 1 << 17;
+            hash = (hash * 31 + u64::from(byte)) % OTHER_TEXT_FLAG;
         }
-        hash
+        OTHER_TEXT_FLAG | hash
     }
 }

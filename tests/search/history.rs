@@ -1,6 +1,9 @@
 //! Records the leaders and committed entries along one path of the state-space search, and checks the safety properties
 //! that involve more than one node (Figure 3 of the Raft paper). A *path* is a sequence of moves, such as message
 //! deliveries and crashes.
+//!
+//! The history decides which later states are violations. So it is part of the hash by which the search recognizes a
+//! state that it has already visited.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,26 +45,27 @@ impl History {
         violations
     }
 
-    /// Checks Election Safety: at most one leader is elected in a term.
+    /// Records the leader if it is new, and checks Election Safety: at most one leader is elected in a term.
     fn record_leader(&mut self, id: NodeId, raft: &Raft, violations: &mut Vec<Property>) {
         let term = raft.current_term();
         if self.leaders.contains_key(&(term, id)) {
             return;
         }
 
-        let keys_of_term = (term, NodeId(0))..(term + 1, NodeId(0));
-        let term_has_other_leader = self.leaders.range(keys_of_term).next().is_some();
+        let term_has_other_leader = self.leaders.keys().any(|&(leader_term, _)| leader_term == term);
         if term_has_other_leader {
             violations.push(Property::ElectionSafety);
         }
 
         // Reconstruct the log at the time of the election by leaving out the entries of the leader's own term.
         let log = raft.log();
-        let earlier_entries = log.range(1, log.last().index).map(|entry| entry.id).filter(|id| id.term < term);
-        self.leaders.insert((term, id), earlier_entries.collect());
+        let all_entries = log.range(1, log.last().index);
+        let log_at_election = all_entries.map(|entry| entry.id).filter(|entry_id| entry_id.term < term);
+        self.leaders.insert((term, id), log_at_election.collect());
     }
 
-    /// Checks State Machine Safety: no two different entries are committed at the same index.
+    /// Records the node's committed entries, and checks State Machine Safety: no two different entries are committed at
+    /// the same index.
     fn record_committed_entries(&mut self, raft: &Raft, violations: &mut Vec<Property>) {
         let term = raft.current_term();
         for entry in raft.log().range(1, raft.commit_index()) {
@@ -89,22 +93,28 @@ impl History {
         }
     }
 
-    /// Hashes the parts of the history that can still cause a violation.
+    /// Hashes the parts of the history that can still cause a violation, after renumbering the nodes with
+    /// `permutation`.
     ///
-    /// The leaders' logs are not hashed. A log that is recorded here causes a later violation only if a leader of an
-    /// older term commits an entry after the election. The search also tries the commit before the election, and finds
-    /// the violation in that order.
+    /// The leaders' logs are not hashed, although they can cause a later violation in one case. Suppose that B is
+    /// elected in term 2 without some entry, and that A, the leader of term 1, commits the entry afterwards. The search
+    /// may skip this path. But it also tries the path on which A commits first, and there it finds the violation when B
+    /// is elected.
     pub fn state_hash(&self, nodes: &BTreeMap<NodeId, Arc<Node>>, permutation: &Permutation) -> u128 {
-        let mut hasher = StateHasher::new();
-
         // Skip the leaders of terms that all nodes have left, because no second leader can be elected there.
         let min_term = nodes.values().map(|node| node.disk.current_term).min().unwrap_or_default();
-        let leaders = self.leaders.range((min_term, NodeId(0))..);
-        hasher.add(unordered_hash(leaders.map(|(&(term, id), _)| term << 8 | permutation.encode_node(id))));
+        let recent_leaders = self.leaders.keys().filter(|(term, _)| *term >= min_term);
 
-        let entries = self.committed_entries.iter();
-        hasher
-            .add(unordered_hash(entries.map(|known| permutation.encode_entry(&known.entry) ^ known.commit_term << 56)));
+        // Encode each leader and each entry as one number. The shifts keep the term apart from the rest.
+        let leaders = recent_leaders.map(|&(term, id)| (term << 8) | permutation.encode_node(id));
+        let entries = self.committed_entries.iter().map(|committed| {
+            let entry = permutation.encode_entry(&committed.entry);
+            (committed.commit_term << 56) ^ entry
+        });
+
+        let mut hasher = StateHasher::new();
+        hasher.add(unordered_hash(leaders));
+        hasher.add(unordered_hash(entries));
         hasher.finish()
     }
 }
@@ -112,9 +122,10 @@ impl History {
 /// If two logs have an entry with the same index and term, they must be identical up to that entry.
 fn check_log_matching(cluster: &ClusterState, violations: &mut Vec<Property>) {
     let logs: Vec<&Vec<Entry>> = cluster.nodes.values().map(|node| &node.disk.entries).collect();
-    for (index, &log) in logs.iter().enumerate() {
-        for &other_log in &logs[index + 1..] {
-            let last_match = log.iter().zip(other_log).rposition(|(left, right)| left.id == right.id);
+    for (node_index, &log) in logs.iter().enumerate() {
+        for &other_log in &logs[node_index + 1..] {
+            let common_len = log.len().min(other_log.len());
+            let last_match = (0..common_len).rfind(|&position| log[position].id == other_log[position].id);
             let Some(last_match) = last_match else { continue };
             if log[..=last_match] != other_log[..=last_match] {
                 violations.push(Property::LogMatching);

@@ -5,10 +5,10 @@
 //! fires the timer of node 1. A *level* is a puzzle: a story with goals for the player to reach. A *move* is a timer
 //! firing, a message delivery, a crash, a restart or a client request.
 //!
-//! Any message may be delayed, lost or delivered repeatedly. The following reductions keep the state space finite:
+//! Any message may be delayed, lost or delivered repeatedly. The following reductions keep the number of states small:
 //!
 //! - States are compared by a hash of the fields that determine the nodes' behaviour. The hash excludes the time.
-//!   Pre-vote depends on the time, so each story must set `pre-vote=off`.
+//!   Pre-vote, a trial vote before an election, depends on the time. So each story must set `pre-vote=off`.
 //! - States that differ only by a permutation of the node ids are equivalent.
 //! - Duplicate messages are dropped, and so are replies that can no longer have an effect.
 //! - A state is skipped if an earlier state had the same node states and a superset of its messages.
@@ -17,11 +17,9 @@
 //!
 //! - `search_state.rs` for the moves that a state allows, and `goal.rs` for the goal;
 //! - `cluster_state.rs` for the model of the cluster, and `history.rs` for the safety checks;
-//! - `cluster_hash.rs`, `state_hash.rs` and `hashing.rs` to recognize equal states;
+//! - `cluster_hash.rs`, `state_hash.rs` and `hashing.rs` to recognize equal states, and `pruning.rs` to drop
+//!   useless messages;
 //! - `solution.rs` to convert the moves that it has found to a story.
-//!
-//! `LEVEL` selects levels by a prefix of their file name. To prove the minimum of the level "gone" and print its
-//! shortest story, run `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
 
 mod bfs;
 mod cluster_hash;
@@ -29,6 +27,7 @@ mod cluster_state;
 mod goal;
 pub mod hashing;
 mod history;
+mod pruning;
 mod search_state;
 mod solution;
 
@@ -46,6 +45,7 @@ use super::instruction::Instruction;
 use super::judge;
 use super::members::Members;
 use super::state::{TraceItem, VirtualCluster};
+use crate::event::Event;
 use crate::raft::Raft;
 use crate::test_util::{case_count, visible_entries};
 use crate::text::random::Random;
@@ -73,6 +73,8 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
     check_levels(|_, min_moves| min_moves <= 8);
 }
 
+/// `LEVEL` selects levels by a prefix of their file name. To prove the minimum of the level "gone" and print its
+/// shortest story, run `LEVEL=gone cargo test --profile long --lib fewer_moves -- --ignored --nocapture`.
 #[test]
 #[ignore = "long"]
 fn no_level_can_be_solved_in_fewer_moves() {
@@ -112,11 +114,14 @@ fn check_level(name: &str, text: &str, min_moves: usize) {
     let Some(solution) = find_solution(text, min_moves) else {
         panic!("{name} cannot be solved in {min_moves} moves");
     };
-    let story = solution.join("\n");
-    let score = super::story(&format!("{text}{story}")).score.unwrap();
-    assert_eq!(score.reached, Some(min_moves as u64), "playing this solution does not solve {name}:\n{story}");
+    let solution = solution.join("\n");
 
-    println!("{name}: {min_moves} moves, after {} states\n{story}\n", shorter_search.states);
+    // Play the level with the solution, as a player would.
+    let played = super::story(&format!("{text}{solution}"));
+    let moves_to_goal = played.score.unwrap().reached;
+    assert_eq!(moves_to_goal, Some(min_moves as u64), "playing this solution does not solve {name}:\n{solution}");
+
+    println!("{name}: {min_moves} moves, after {} states\n{solution}\n", shorter_search.states);
 }
 
 /// Returns the commands of one solution. For speed, it allows no client requests and at most one crash.
@@ -130,7 +135,7 @@ fn find_solution(level: &str, moves: usize) -> Option<Vec<String>> {
     None
 }
 
-/// Plays the story, and returns the nodes that are running at its end.
+/// Plays the story, and returns the nodes that are running at its end. The test in `state_hash.rs` inspects them.
 pub fn nodes_after_story(story: &str) -> Vec<Raft> {
     let mut cluster = VirtualCluster::default();
     for line in super::Story::read(story).lines {
@@ -140,8 +145,8 @@ pub fn nodes_after_story(story: &str) -> Vec<Raft> {
 }
 
 /// Applies the same random moves to the search's model, `ClusterState`, and to the `VirtualCluster` that plays stories.
-/// Their states must stay equal. `History` must also find every violation that `judge::first_violation` finds in the
-/// nodes' log output.
+/// Their states must stay equal. `History` must also find every violation that `judge`, the checker of `client play`,
+/// finds in the lines that the nodes print.
 #[test]
 fn search_model_matches_virtual_cluster() {
     let mut violation_count = 0;
@@ -153,15 +158,10 @@ fn search_model_matches_virtual_cluster() {
 }
 
 /// Compares the model with the virtual cluster after each of 60 random moves. Returns how often `judge` reported a
-/// violation.
+/// violation. It reports a violation again after each later move.
 fn compare_random_run(seed: u64) -> usize {
     let mut rng = Random::from_seed(seed);
-
-    // Inject one of the bugs 1 to 7 for most seeds, so that violations occur.
-    let bug = if seed.is_multiple_of(8) { String::new() } else { format!(" bug={}", seed % 8) };
-    let create_command = format!("lab 3 pre-vote=off{bug}");
-    let mut cluster = VirtualCluster::default();
-    cluster.execute_instruction(&Instruction::read(&create_command, Members::default(), &[]).unwrap()).unwrap();
+    let mut cluster = cluster_for_seed(seed);
     let mut model = ClusterState::from_cluster(&cluster);
 
     let mut history = History::default();
@@ -170,7 +170,7 @@ fn compare_random_run(seed: u64) -> usize {
     let mut violation_count = 0;
     for _ in 0..60 {
         apply_random_move(&mut rng, &mut model, &mut cluster);
-        assert_eq!(model.unpermuted_hashes(), ClusterState::from_cluster(&cluster).unpermuted_hashes());
+        assert_eq!(model.fingerprint(), ClusterState::from_cluster(&cluster).fingerprint());
 
         for item in std::mem::take(&mut cluster.trace) {
             if let TraceItem::Logged(event, _) = item {
@@ -178,15 +178,35 @@ fn compare_random_run(seed: u64) -> usize {
             }
         }
         search_violations.extend(history.observe(&model));
+        violation_count += compare_violations(&events, &search_violations);
+    }
+    violation_count
+}
 
-        // Compare in one direction only. `judge` has only the log output, so it may miss a violation once log lines
-        // contradict each other.
-        for property in [Property::ElectionSafety, Property::LeaderCompleteness] {
-            let violation = judge::first_violation(property, events.iter().enumerate());
-            if violation.is_some() {
-                assert!(search_violations.contains(&property), "{property}: {violation:?}");
-                violation_count += 1;
-            }
+/// Creates three nodes. Seven of eight seeds inject a deliberate bug into them, so that violations occur.
+fn cluster_for_seed(seed: u64) -> VirtualCluster {
+    let command = match seed % 8 {
+        0 => "lab 3 pre-vote=off".to_string(),
+        bug => format!("lab 3 pre-vote=off bug={bug}"),
+    };
+    let instruction = Instruction::read(&command, Members::default(), &[]).unwrap();
+
+    let mut cluster = VirtualCluster::default();
+    cluster.execute_instruction(&instruction).unwrap();
+    cluster
+}
+
+/// Asserts that the search has found each violation that `judge` finds in the events, and returns their number.
+///
+/// The reverse need not hold. The search sees the nodes' state, but `judge` must infer it from their printed lines, and
+/// may miss a violation once a bug has made those lines contradict each other.
+fn compare_violations(events: &[Event], search_violations: &BTreeSet<Property>) -> usize {
+    let mut violation_count = 0;
+    for property in [Property::ElectionSafety, Property::LeaderCompleteness] {
+        let violation = judge::first_violation(property, events.iter().enumerate());
+        if violation.is_some() {
+            assert!(search_violations.contains(&property), "{property}: {violation:?}");
+            violation_count += 1;
         }
     }
     violation_count
@@ -204,7 +224,8 @@ fn apply_random_move(rng: &mut Random, model: &mut ClusterState, cluster: &mut V
         cluster.restart(id).unwrap();
     } else if rng.below(8) == 0 {
         model.apply(Move::Crash { id, undetected: false });
-        cluster.crash(id, 0).unwrap();
+        let surviving_unsynced_records = 0;
+        cluster.crash(id, surviving_unsynced_records).unwrap();
     } else {
         model.apply(Move::Timer(id));
         cluster.fire_timer(id).unwrap();
@@ -222,8 +243,9 @@ fn deliver_in_both(position: usize, model: &mut ClusterState, cluster: &mut Virt
     let index = model.in_flight.iter().position(is_same_message).expect("the model sent the message too");
     model.apply(Move::Deliver(index));
 
-    // The virtual cluster consumes a delivered message, so remove the message from the model too.
-    let index = model.in_flight.iter().position(is_same_message).expect("the model keeps the message");
+    // The virtual cluster consumes a delivered message, so remove the message from the model too. A delivery only adds
+    // messages at the end, so the index is still valid.
+    assert!(is_same_message(&model.in_flight[index]), "the model keeps the message");
     model.in_flight.remove(index);
     cluster.deliver(envelope).unwrap();
 }

@@ -1,7 +1,10 @@
 //! One state of the state-space search: which moves it allows, what they lead to, and the hash that identifies it.
 //!
 //! A *move* is a timer firing, a message delivery, a crash, a restart or a client request. A *path* is a sequence of
-//! moves from the initial state. A *permutation* is a renumbering of the nodes.
+//! moves from the initial state.
+//!
+//! The search visits each state only once, and recognizes it by its hash. States that differ only by a *permutation*, a
+//! renumbering of the nodes, behave alike. So they get the same hash.
 
 use super::cluster_state::{ClusterState, Move};
 use super::goal::{GoalProgress, SearchGoal};
@@ -11,14 +14,18 @@ use crate::types::{Role, Term};
 
 const UNLIMITED: usize = usize::MAX;
 
-/// Upper limits for the search. The first four count the moves of one path: all of them, and those of one kind.
+/// Upper limits for the search.
 #[derive(Clone, Copy, Debug)]
 pub struct Bounds {
+    /// The length of a path.
     pub moves: usize,
+    /// The number of crashes on a path.
     pub crashes: usize,
+    /// The number of client writes on a path.
     pub appends: usize,
+    /// The number of client reads on a path.
     pub reads: usize,
-    /// The highest term in which a node may start an election.
+    /// A node that has reached this term starts no more elections.
     pub highest_term: Term,
     /// The search gives up after it has visited this number of distinct states.
     pub states: usize,
@@ -86,7 +93,8 @@ impl SearchState {
             }
             if self.crashes < bounds.crashes {
                 moves.push(Move::Crash { id, undetected: false });
-                // An undetected crash differs from a detected crash only if another node is the leader.
+                // In an undetected crash, leaders do not notice that their connection to the node has closed. That is a
+                // different move only if another node is a leader.
                 if running_nodes.iter().any(|&peer| peer != id && self.cluster.is_leader(peer)) {
                     moves.push(Move::Crash { id, undetected: true });
                 }
@@ -131,6 +139,7 @@ impl SearchState {
     /// Repeats a move that the search has made before, and then drops the messages in flight that are duplicates or can
     /// no longer have an effect.
     pub fn replay(&mut self, next_move: Move, problem: &Problem) {
+        // Whether this move reaches the goal is known from the first time.
         self.apply_and_check_goal(next_move, &problem.goal);
         self.cluster.prune_messages(&problem.permutations, problem.goal.log_output());
     }
@@ -138,57 +147,60 @@ impl SearchState {
     /// Hashes the state under every permutation, and returns the smallest result. That result does not depend on how
     /// the nodes are numbered.
     pub fn canonical_hash(&self, problem: &Problem) -> CanonicalHash {
-        let hashes = self.hashes_without_messages(problem);
-        let min_hash = hashes.iter().min().copied().unwrap_or_default();
+        let state_hashes = self.hashes_without_messages(problem);
+        let min_hash = state_hashes.iter().min().copied().unwrap_or_default();
 
+        // This table has a row for each message, and a column for each permutation.
         let log_output = problem.goal.log_output();
-        let envelopes = self.cluster.in_flight.iter();
-        let hashes_by_message: Vec<Vec<u64>> = envelopes
-            .map(|envelope| self.cluster.message_hashes(envelope, &problem.permutations, log_output))
-            .collect();
-        let sorted_message_hashes = |permutation_index: usize| {
-            let mut messages: Vec<u64> = hashes_by_message.iter().map(|hashes| hashes[permutation_index]).collect();
-            messages.sort_unstable();
-            messages
-        };
+        let mut message_table = Vec::with_capacity(self.cluster.in_flight.len());
+        for envelope in &self.cluster.in_flight {
+            message_table.push(self.cluster.message_hashes(envelope, &problem.permutations, log_output));
+        }
 
-        // Several permutations may give the smallest hash. Choose among them by the message hashes.
-        let tied_permutations = (0..hashes.len()).filter(|&index| hashes[index] == min_hash);
-        let messages = tied_permutations.map(sorted_message_hashes).min().unwrap_or_default();
-        CanonicalHash { without_messages: min_hash, messages }
+        // Several permutations may give `min_hash`, for example if two followers have the same state. Among these, take
+        // the one whose list of message hashes comes first in lexicographic order.
+        let tied_permutations = (0..state_hashes.len()).filter(|&index| state_hashes[index] == min_hash);
+        let message_lists = tied_permutations.map(|index| sorted_column(&message_table, index));
+        CanonicalHash { without_messages: min_hash, messages: message_lists.min().unwrap_or_default() }
     }
 
     /// Returns one hash for each permutation. It covers everything except the messages in flight.
     fn hashes_without_messages(&self, problem: &Problem) -> Vec<u128> {
-        // The pattern lists every field, so that the compiler reports a new one.
+        // A new field causes a compile error here, as a reminder to hash it.
         let SearchState { cluster, history, goal_progress, crashes, appends, reads } = self;
-        let Problem { bounds, permutations, .. } = problem;
 
-        // A counter without a limit cannot affect later moves, so it is not hashed.
-        let count_if_limited = |count: usize, limit: usize| if limit == UNLIMITED { 0 } else { count as u64 };
+        // Pack the three counters into one number. They do not depend on the permutation, so hash them only once.
+        let crashes = count_if_limited(*crashes, problem.bounds.crashes);
+        let appends = count_if_limited(*appends, problem.bounds.appends);
+        let reads = count_if_limited(*reads, problem.bounds.reads);
         let mut counter_hasher = StateHasher::new();
-        counter_hasher.add(
-            count_if_limited(*crashes, bounds.crashes) << 32
-                | count_if_limited(*appends, bounds.appends) << 16
-                | count_if_limited(*reads, bounds.reads),
-        );
+        counter_hasher.add((crashes << 32) | (appends << 16) | reads);
 
-        // A goal such as `see *: CANDIDATE` has one claim per node, so the matched claims are permuted like node ids.
-        let matched_nodes = cluster.nodes.keys().filter(|id| goal_progress.has_matched(id.0 - 1));
-
-        let mut hashes = Vec::with_capacity(permutations.len());
-        for (index, permutation) in permutations.iter().enumerate() {
-            let mut progress_hasher = counter_hasher;
-            let matched_claims = permutation.encode_node_set(matched_nodes.clone());
-            progress_hasher.add((goal_progress.completed_steps as u64) << 32 | matched_claims);
+        let mut hashes = Vec::with_capacity(problem.permutations.len());
+        for (index, permutation) in problem.permutations.iter().enumerate() {
+            // `StateHasher` is `Copy`, so each permutation continues from the hash of the counters.
+            let mut path_hasher = counter_hasher;
+            path_hasher.add(goal_progress.encode(cluster.nodes.keys(), permutation));
 
             // Sum the hashes, so that the order of the nodes does not matter.
-            let mut hash = history.state_hash(&cluster.nodes, permutation).wrapping_add(progress_hasher.finish());
+            let mut hash = path_hasher.finish();
+            hash = hash.wrapping_add(history.state_hash(&cluster.nodes, permutation));
             for node in cluster.nodes.values() {
-                hash = hash.wrapping_add(node.hashes(permutations)[index]);
+                hash = hash.wrapping_add(node.hashes(&problem.permutations)[index]);
             }
             hashes.push(hash);
         }
         hashes
     }
+}
+
+/// A counter without a limit cannot affect later moves, so it is hashed as 0.
+fn count_if_limited(count: usize, limit: usize) -> u64 {
+    if limit == UNLIMITED { 0 } else { count as u64 }
+}
+
+fn sorted_column(table: &[Vec<u64>], column: usize) -> Vec<u64> {
+    let mut values: Vec<u64> = table.iter().map(|row| row[column]).collect();
+    values.sort_unstable();
+    values
 }

@@ -1,8 +1,9 @@
 //! Converts the moves that the search has found into the commands of a *story*, a script that `client play` runs. For
 //! example, `Move::Timer(NodeId(1))` becomes `timer 1`.
 //!
-//! The search's model of the cluster and the `VirtualCluster` that plays stories keep different lists of messages in
-//! flight. Both are therefore advanced side by side, to find the position of each delivered message on its link.
+//! The search works on a simplified *model* of the cluster, but a story runs on the *simulator*, `VirtualCluster`. The
+//! two keep different lists of messages in flight. Both are therefore advanced side by side, to find the position of
+//! each delivered message on its link in the simulator.
 
 use std::sync::Arc;
 
@@ -12,14 +13,15 @@ use crate::play::instruction::Instruction;
 use crate::play::state::VirtualCluster;
 use crate::types::NodeId;
 
-/// `cluster` and `state` both describe the cluster before the first move of `path`.
+/// Returns the commands that make the moves of `path`. `simulator` and `state` both describe the cluster before the
+/// first move.
 pub fn moves_to_commands(
-    mut cluster: VirtualCluster,
+    mut simulator: VirtualCluster,
     state: SearchState,
     path: &[Move],
     problem: &Problem,
 ) -> Result<Vec<String>, String> {
-    let members = cluster.members();
+    let members = simulator.members();
     let models = models_before_moves(state, path, problem);
 
     let mut lines = Vec::new();
@@ -35,13 +37,14 @@ pub fn moves_to_commands(
             Move::Deliver(index) => {
                 let envelope = &model.in_flight[index];
                 let later_deliveries = delivered_messages(&path[move_index + 1..], &models[move_index + 1..]);
-                let commands = deliver_commands(&cluster, envelope, &later_deliveries);
+                let commands = deliver_commands(&simulator, envelope, &later_deliveries);
                 commands.ok_or_else(|| format!("after {lines:?}, {envelope:?} is not in flight"))?
             }
         };
 
         for line in commands {
-            cluster.execute_instruction(&Instruction::read(&line, members, &[])?)?;
+            let instruction = Instruction::read(&line, members, &[])?;
+            simulator.execute_instruction(&instruction)?;
             lines.push(line);
         }
     }
@@ -69,39 +72,45 @@ fn delivered_messages(path: &[Move], models: &[ClusterState]) -> Vec<Arc<Envelop
     messages
 }
 
-/// Cuts the links from the leaders before the crash, so that they do not detect it.
+/// Crashes the node without any leader noticing. A leader would see its connection close, so its link is cut first.
 fn undetected_crash_commands(model: &ClusterState, id: NodeId) -> Vec<String> {
     let mut leaders = model.running_nodes();
     leaders.retain(|&peer| peer != id && model.is_leader(peer));
-    vec![format!("cut{}", format_links(&leaders, id)), format!("crash {}", id.0)]
+    vec![link_command("cut", &leaders, id), format!("crash {}", id.0)]
 }
 
 /// Restarts the node, and heals the links that were cut for an undetected crash.
 fn restart_commands(model: &ClusterState, id: NodeId) -> Vec<String> {
     let mut commands = vec![format!("restart {}", id.0)];
+    // A peer that still treats the crashed node as connected has missed the crash.
     let unaware_peers = model.peers_connected_to(id);
     if !unaware_peers.is_empty() {
-        commands.push(format!("heal{}", format_links(&unaware_peers, id)));
+        commands.push(link_command("heal", &unaware_peers, id));
     }
     commands
 }
 
-/// Formats links as arguments of a command, each after a space: ` 1->3 2->3`.
-fn format_links(senders: &[NodeId], receiver: NodeId) -> String {
-    senders.iter().map(|sender| format!(" {}->{}", sender.0, receiver.0)).collect()
+/// Formats a command such as `cut 1->3 2->3`.
+fn link_command(name: &str, senders: &[NodeId], receiver: NodeId) -> String {
+    let mut command = name.to_string();
+    for sender in senders {
+        command += &format!(" {}->{}", sender.0, receiver.0);
+    }
+    command
 }
 
-/// Returns the commands that deliver the message, or `None` if it is not in flight in `cluster`.
+/// Returns the commands that deliver the message, or `None` if it is not in flight in the simulator.
 ///
-/// A `Move::Deliver` leaves the message in flight, but the command `deliver` consumes it. If `later_deliveries`
-/// contains the same `Arc`, a `duplicate` command therefore comes first.
+/// A `Move::Deliver` leaves the message in flight, but the command `deliver` consumes it. If a later move delivers this
+/// message again, a `duplicate` command therefore comes first.
 fn deliver_commands(
-    cluster: &VirtualCluster,
+    simulator: &VirtualCluster,
     envelope: &Arc<Envelope>,
     later_deliveries: &[Arc<Envelope>],
 ) -> Option<Vec<String>> {
-    let mut on_link = ClusterState::from_cluster(cluster).in_flight;
-    on_link.retain(|other| other.link == envelope.link);
+    // The simulator keeps its messages as text. Converting it to a model decodes them.
+    let in_flight = ClusterState::from_cluster(simulator).in_flight;
+    let on_link: Vec<_> = in_flight.iter().filter(|other| other.link == envelope.link).collect();
     let position = on_link.iter().position(|other| other.message == envelope.message)?;
 
     // `1->2.3` addresses the third message on the link from node 1 to node 2. A single message needs no number.
@@ -110,6 +119,7 @@ fn deliver_commands(
     let numbered_address = format!("{link}.{}", position + 1);
     let address = if on_link.len() == 1 { &link } else { &numbered_address };
 
+    // Compare by identity. An equal message that was sent separately has its own copy in the simulator.
     let is_delivered_again = later_deliveries.iter().any(|later| Arc::ptr_eq(later, envelope));
     if is_delivered_again {
         // After `duplicate`, the link has several messages, so the address needs a number. The copy is queued last, so
