@@ -1,8 +1,12 @@
 //! The transcript commands that send client requests. A transcript is a test script for a simulated cluster, and
 //! `tests/transcripts/mod.rs` describes each command.
 //!
-//! A client with a *session* numbers its requests, so that the cluster can recognize a repeated one. Each request has a
-//! *label*, which the output shows before the reply, such as `node_1 answers A 5 "x"`.
+//! A client with a *session* numbers its requests, so that the cluster can recognize a repeated one. The output shows
+//! each reply after a *label* that describes the request. For request 5 of session A, the label is `A 5 "x"`:
+//!
+//! ```text
+//! node_1 answers A 5 "x": session-expired
+//! ```
 
 use super::commands::{Interpreter, parse_number};
 use crate::text::Tokens;
@@ -38,8 +42,8 @@ impl Interpreter {
         Ok(true)
     }
 
-    /// Handles `session A 1`, which opens session A at node_1. A client id consists of the node's last applied index
-    /// and a nonce. The session's name is parsed as a hexadecimal nonce, so that the name is visible in the log output.
+    /// Handles `session A 1`, which opens session A at node_1. A real client puts a random *nonce* in its id. Here the
+    /// nonce is the session's name, read as a hexadecimal number, so that the id shows it: `1-000000000000000a`.
     fn open_session(&mut self, words: &[&str]) -> Result<(), String> {
         let [name, node] = words else { return Err("expected: A 1".to_string()) };
         let nonce = u64::from_str_radix(name, 16).map_err(|_| "a session name must be a letter from A to F")?;
@@ -50,6 +54,8 @@ impl Interpreter {
         Ok(())
     }
 
+    /// `born` is a log index from before the session's first request. The state machine evicts old sessions, and uses
+    /// this index to tell a new session from an evicted one.
     fn new_client_id(&mut self, id: NodeId, nonce: u64) -> ClientId {
         ClientId { born: self.cluster.node(id).store.last_applied(), nonce }
     }
@@ -69,6 +75,7 @@ impl Interpreter {
         let (key, values) = strings.split_first().ok_or("expected a key")?;
 
         let values = values.iter().map(|value| value.as_str().into()).collect();
+        // `plain` would select the string quoting of the first release.
         let write = KeyWrite { kind, key: key.as_str().into(), values, plain: false };
         let command = Command::Write { session, write: write.into() };
 
@@ -104,11 +111,11 @@ impl Interpreter {
         }
     }
 
-    /// Handles `append-many 1 100 "x"`, which sends 100 appends to node_1. `append-many 1 A 100 "x"` sends them as
-    /// requests 1 to 100 of session A.
+    /// Handles `append-many 1 100 "x"`, which appends "x1" to "x100" at node_1. `append-many 1 A 100 "x"` sends them
+    /// as requests 1 to 100 of session A.
     fn append_many(&mut self, arguments: &str) -> Result<(), String> {
-        let (before_text, text) = arguments.split_once(" \"").ok_or("the text must be quoted")?;
-        let text = text.strip_suffix('"').ok_or("the text must end with a quote")?;
+        let (before_text, after_quote) = arguments.split_once(" \"").ok_or("the text must be quoted")?;
+        let text_prefix = after_quote.strip_suffix('"').ok_or("the text must end with a quote")?;
         let words: Vec<&str> = before_text.split(' ').collect();
         let (node, session_name, count) = match words[..] {
             [node, count] => (node, None, count),
@@ -118,7 +125,7 @@ impl Interpreter {
 
         let mut requests = Vec::new();
         for seq in 1..=parse_number(count)? {
-            let text = format!("{text}{seq}");
+            let text = format!("{text_prefix}{seq}");
             let session = session_name.map(|name| Session { client: self.sessions[name], seq });
             let label = match session_name {
                 Some(name) => format!("{name} {seq} {text:?}"),
@@ -145,30 +152,30 @@ impl Interpreter {
         self.propose(id, requests)
     }
 
-    /// Submits write requests to a node. Each request is a pair of the end of its label and its command.
+    /// Submits write requests to a node. Each request is a label and a command.
     fn propose(&mut self, id: NodeId, requests: Vec<(String, Command)>) -> Result<(), String> {
         let labelled =
             requests.into_iter().map(|(label, command)| (format!("{id} answers {label}"), command)).collect();
         self.run_and_show(|cluster| cluster.propose(id, labelled))
     }
 
-    /// Sends `count` concurrent reads. `arguments` is `1` to read the log at node_1, or `1 "a"` to read the key "a".
+    /// Sends `count` concurrent reads. The arguments `1 "a"` read the key "a" at node_1. Without a key, they read
+    /// `LOG_KEY`, under which the state machine stores the strings of all `append` commands.
     fn read(&mut self, arguments: &str, count: u64) -> Result<(), String> {
         let (node, key) = match arguments.split_once(" \"") {
             Some((node, key)) => (node, key.strip_suffix('"').ok_or("the key must end with a quote")?),
             None => (arguments, ""),
         };
         let id = self.members().node(node)?;
-        let request = if key.is_empty() { "read".to_string() } else { format!("read {key:?}") };
-        let key = if key.is_empty() { LOG_KEY } else { key };
+        let (key, label) = match key {
+            "" => (LOG_KEY, "read".to_string()),
+            key => (key, format!("read {key:?}")),
+        };
 
         let mut reads = Vec::new();
         for read_number in 1..=count {
-            let mut label = format!("{id} answers {request}");
-            if count > 1 {
-                label += &format!(" {read_number}");
-            }
-            reads.push((label, key.to_string()));
+            let number_suffix = if count > 1 { format!(" {read_number}") } else { String::new() };
+            reads.push((format!("{id} answers {label}{number_suffix}"), key.to_string()));
         }
         self.run_and_show(|cluster| cluster.read(id, reads))
     }

@@ -2,124 +2,166 @@
 //!
 //! An [`Event`] is a log line in structured form, and its `fact` is what the line reports. A *falsification* makes one
 //! statement of the line wrong, such as the candidate in a line about a granted vote.
+//!
+//! In the example lines below, `5@2` is the entry with index 5 and term 2. A `sum` is a checksum of the Raft log, and
+//! is falsified by inverting its bits: `!sum`.
 
 use crate::event::{EntryText, Event, EventKind, Source, Span};
 use crate::types::{EntryId, NodeId};
 
 pub struct Falsification {
-    /// What was changed, such as "term + 1" or "granted to".
+    /// What was changed, such as "term + 1". For a wrong node, it is the words before the node, such as "granted to".
     pub name: &'static str,
     pub event: Event,
 }
 
+/// A falsified fact, after the name of its falsification.
+type NamedFact = (&'static str, EventKind);
+
+/// Falsifies the term of any line. The fact is falsified only for the kinds of line that this file lists.
 pub fn falsifications(event: &Event) -> Vec<Falsification> {
     let mut all = vec![Falsification { name: "term + 1", event: Event { term: event.term + 1, ..event.clone() } }];
     if event.term > 0 {
         all.push(Falsification { name: "term - 1", event: Event { term: event.term - 1, ..event.clone() } });
     }
 
-    for (name, fact) in falsified_facts(&event.fact) {
-        all.push(Falsification { name, event: Event { fact, ..event.clone() } });
+    // Each function returns nothing for the kinds of line that it does not cover.
+    for falsify in [falsify_start, falsify_vote_or_heartbeat, falsify_replication, falsify_snapshot] {
+        for (name, fact) in falsify(event.fact.clone()) {
+            all.push(Falsification { name, event: Event { fact, ..event.clone() } });
+        }
     }
     all
 }
 
-/// Returns falsified copies of the fact, each with the name of its falsification. A `sum` is a checksum of the log, and
-/// `!sum` inverts its bits.
-fn falsified_facts(fact: &EventKind) -> Vec<(&'static str, EventKind)> {
+/// `START node_1 of 3, …, snapshot through 4@2, log through 7@2 sum=1f3c09aa`
+fn falsify_start(fact: EventKind) -> Vec<NamedFact> {
+    let EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } = fact else { return Vec::new() };
+    // The log can be shortened, or the snapshot extended, only if there is an entry after the snapshot.
+    if last.index <= snapshot.index {
+        return Vec::new();
+    }
+
+    // The line does not show the terms of these two entries, so use the term of the last one.
+    let earlier_last = EntryId::new(last.index - 1, last.term);
+    let later_snapshot = EntryId::new(snapshot.index + 1, last.term);
+
+    let wrong_last =
+        EventKind::Start { last: earlier_last, snapshot, sum, size, settings: settings.clone(), new_disk, disk };
+    let wrong_sum = EventKind::Start { sum: !sum, snapshot, last, size, settings: settings.clone(), new_disk, disk };
+    let wrong_snapshot = EventKind::Start { snapshot: later_snapshot, last, sum, size, settings, new_disk, disk };
+    vec![("last", wrong_last), ("sum", wrong_sum), ("snapshot", wrong_snapshot)]
+}
+
+fn falsify_vote_or_heartbeat(fact: EventKind) -> Vec<NamedFact> {
     let mut facts = Vec::new();
-    match fact.clone() {
-        EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } if last.index > snapshot.index => {
-            let start = |snapshot, last, sum| EventKind::Start {
-                size,
-                settings: settings.clone(),
-                new_disk,
-                snapshot,
-                last,
-                sum,
-                disk,
-            };
-            facts.push(("last", start(snapshot, EntryId::new(last.index - 1, last.term), sum)));
-            facts.push(("sum", start(snapshot, last, !sum)));
-            facts.push(("snapshot", start(EntryId::new(snapshot.index + 1, last.term), last, sum)));
-        }
-        // `pre: false` selects real votes, as opposed to pre-votes.
-        EventKind::Granted { pre: false, to, term } => {
-            for other in other_nodes(to) {
-                facts.push(("granted to", EventKind::Granted { pre: false, to: other, term }));
+    match fact {
+        // `VOTE granted to node_1`. `pre: false` selects real votes, as opposed to the trial votes before an election.
+        EventKind::Granted { pre: false, to: candidate, term } => {
+            for wrong_node in other_nodes(candidate) {
+                facts.push(("granted to", EventKind::Granted { pre: false, to: wrong_node, term }));
             }
         }
-        EventKind::Received { pre: false, from, votes, size } => {
-            for other in other_nodes(from) {
-                facts.push(("received from", EventKind::Received { pre: false, from: other, votes, size }));
+        // `VOTE received from node_2: 2 of 3`
+        EventKind::Received { pre: false, from: voter, votes, size } => {
+            for wrong_node in other_nodes(voter) {
+                facts.push(("received from", EventKind::Received { pre: false, from: wrong_node, votes, size }));
             }
         }
-        EventKind::HeartbeatSent { to } => facts.push(("sent to", EventKind::HeartbeatSent { to: to[1..].to_vec() })),
-        EventKind::HeartbeatReceived { from } => {
-            for other in other_nodes(from) {
-                facts.push(("received from", EventKind::HeartbeatReceived { from: other }));
-            }
+        // `HEARTBEAT sent to node_2, node_3`
+        EventKind::HeartbeatSent { to: followers } => {
+            let all_but_first = followers[1..].to_vec();
+            facts.push(("sent to", EventKind::HeartbeatSent { to: all_but_first }));
         }
-        EventKind::Append { span, source } => {
-            for (name, span) in falsified_spans(&span) {
-                facts.push((name, EventKind::Append { span, source }));
+        // `HEARTBEAT received from leader node_1`
+        EventKind::HeartbeatReceived { from: leader } => {
+            for wrong_node in other_nodes(leader) {
+                facts.push(("received from", EventKind::HeartbeatReceived { from: wrong_node }));
             }
-            if let Source::Leader(leader) = source {
-                for other in other_nodes(leader) {
-                    facts.push(("from", EventKind::Append { span: span.clone(), source: Source::Leader(other) }));
-                }
-            }
-        }
-        EventKind::Replicated { first, last, on, copies, size } => {
-            let replicated = |first, last, on| EventKind::Replicated { first, last, on, copies, size };
-            for other in other_nodes(on) {
-                facts.push(("on", replicated(first, last, other)));
-            }
-            facts.push(("entry", replicated(next_id(first), next_id(last), on)));
-        }
-        EventKind::Commit { span } => {
-            for (name, span) in falsified_spans(&span) {
-                facts.push((name, EventKind::Commit { span }));
-            }
-        }
-        EventKind::Truncate { first, last, why } => {
-            facts.push(("first", EventKind::Truncate { first: next_id(first), last: next_id(last), why: why.clone() }));
-            facts.push(("last", EventKind::Truncate { first, last: next_id(last), why }));
-        }
-        EventKind::Compacted { last, sum, bytes, entries } => {
-            facts.push(("sum", EventKind::Compacted { last, sum: !sum, bytes, entries }));
-        }
-        EventKind::Installed { last, sum, bytes, from } => {
-            let installed = |last, sum, from| EventKind::Installed { last, sum, bytes, from };
-            facts.push(("sum", installed(last, !sum, from)));
-            for other in other_nodes(from) {
-                facts.push(("from", installed(last, sum, other)));
-            }
-            facts.push(("index", installed(next_id(last), sum, from)));
         }
         _ => {}
     }
     facts
 }
 
-/// Returns falsified copies of the entry range in an APPEND or COMMIT line, each with the name of its falsification.
-fn falsified_spans(span: &Span) -> Vec<(&'static str, Span)> {
+fn falsify_replication(fact: EventKind) -> Vec<NamedFact> {
+    let mut facts = Vec::new();
+    match fact {
+        // `APPEND 2@1 "a" from leader node_1`, or `… from client`
+        EventKind::Append { span, source } => {
+            for (name, wrong_span) in falsify_span(&span) {
+                facts.push((name, EventKind::Append { span: wrong_span, source }));
+            }
+            if let Source::Leader(leader) = source {
+                for wrong_node in other_nodes(leader) {
+                    facts.push(("from", EventKind::Append { span: span.clone(), source: Source::Leader(wrong_node) }));
+                }
+            }
+        }
+        // `REPLICATED 2@1..3@1 on node_2: 2 of 3`, which means 2 `copies` in a cluster of `size` 3
+        EventKind::Replicated { first, last, on, copies, size } => {
+            for wrong_node in other_nodes(on) {
+                facts.push(("on", EventKind::Replicated { first, last, on: wrong_node, copies, size }));
+            }
+            let shifted = EventKind::Replicated { first: next_id(first), last: next_id(last), on, copies, size };
+            facts.push(("entry", shifted));
+        }
+        // `COMMIT 2@1 "a"`
+        EventKind::Commit { span } => {
+            for (name, wrong_span) in falsify_span(&span) {
+                facts.push((name, EventKind::Commit { span: wrong_span }));
+            }
+        }
+        // `TRUNCATE 2@1..4@1: leader node_2 has 2@2 there`. The text after the colon is `why`.
+        EventKind::Truncate { first, last, why } => {
+            // `last` moves along with `first`, so that a range of one entry stays valid.
+            let shifted = EventKind::Truncate { first: next_id(first), last: next_id(last), why: why.clone() };
+            facts.push(("first", shifted));
+            facts.push(("last", EventKind::Truncate { first, last: next_id(last), why }));
+        }
+        _ => {}
+    }
+    facts
+}
+
+fn falsify_snapshot(fact: EventKind) -> Vec<NamedFact> {
+    let mut facts = Vec::new();
+    match fact {
+        // `SNAPSHOT made through 4@1 sum=842536c7: 320 bytes, 4 entries leave the log`
+        EventKind::Compacted { last, sum, bytes, entries } => {
+            facts.push(("sum", EventKind::Compacted { last, sum: !sum, bytes, entries }));
+        }
+        // `SNAPSHOT installed through 4@1 sum=842536c7 from leader node_1: 320 bytes`
+        EventKind::Installed { last, sum, bytes, from } => {
+            facts.push(("sum", EventKind::Installed { last, sum: !sum, bytes, from }));
+            for wrong_node in other_nodes(from) {
+                facts.push(("from", EventKind::Installed { last, sum, bytes, from: wrong_node }));
+            }
+            facts.push(("index", EventKind::Installed { last: next_id(last), sum, bytes, from }));
+        }
+        _ => {}
+    }
+    facts
+}
+
+/// A *span* is the entries of an APPEND or COMMIT line: `2@1 "a"`, or `2@1..9@1 8 entries "a" … "h" sum=1f3c09aa`. In
+/// the second example, "a" is the `opening` text and "h" the `closing` text.
+fn falsify_span(span: &Span) -> Vec<(&'static str, Span)> {
     let mut spans = Vec::new();
 
-    let with_ids = |first: EntryId, last: EntryId| Span { first, last, ..span.clone() };
-    spans.push(("index", with_ids(next_id(span.first), next_id(span.last))));
+    spans.push(("index", Span { first: next_id(span.first), last: next_id(span.last), ..span.clone() }));
     if span.first.term > 1 {
-        let in_previous_term = |id: EntryId| EntryId::new(id.index, id.term - 1);
-        spans.push(("entry's term", with_ids(in_previous_term(span.first), in_previous_term(span.last))));
+        let first = EntryId::new(span.first.index, span.first.term - 1);
+        let last = EntryId::new(span.last.index, span.last.term - 1);
+        spans.push(("entry's term", Span { first, last, ..span.clone() }));
     }
 
-    // `opening` and `closing` are the texts of the first and the last entry.
-    let falsified_text = || EntryText::Text("falsified".into());
+    let wrong_text = || EntryText::Text("falsified".into());
     if span.first == span.last {
-        spans.push(("text", Span { opening: falsified_text(), closing: falsified_text(), ..span.clone() }));
+        spans.push(("text", Span { opening: wrong_text(), closing: wrong_text(), ..span.clone() }));
     } else {
-        spans.push(("first of range", Span { opening: falsified_text(), ..span.clone() }));
-        spans.push(("last of range", Span { closing: falsified_text(), ..span.clone() }));
+        spans.push(("first of range", Span { opening: wrong_text(), ..span.clone() }));
+        spans.push(("last of range", Span { closing: wrong_text(), ..span.clone() }));
     }
 
     if let Some(sum) = span.sum {

@@ -2,88 +2,97 @@
 //! nodes' log lines. The test takes the output of a correct run, falsifies one field of one line, and expects a
 //! violation. `UNDETECTABLE` lists the exceptions.
 //!
-//! An [`Event`] is a log line in structured form. `falsifications.rs` lists the changes that are tried. A *change* is
-//! named after the line's topic and the falsified field, such as "COMMIT index".
+//! An [`Event`] is a log line in structured form. `falsifications.rs` lists the *changes* that are tried on each line.
+//! For example, the change "COMMIT index" turns `COMMIT 2@1 "a"` into `COMMIT 3@1 "a"`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 
-use crate::event::mark::Marker;
-use crate::event::{Event, EventKind, PeerState};
+use crate::event::{Event, EventKind};
 use crate::test_util::visible_entries;
-use crate::types::{DiskId, EntryId, NodeId, Role};
-use crate::verify::logs::{LogReader, Verdict, check_properties};
+use crate::types::{EntryId, Role};
 use crate::verify::property::Property;
 
+use super::commands::Interpreter;
 use super::falsifications::{Falsification, falsifications};
-use super::{runner, transcript_dir};
+use super::transcript_dir;
+use super::verify_events::violated_properties;
 
-/// The maximum number of lines to falsify per category. A category is a change plus the kind of node that logged the
-/// line, such as "COMMIT index" on a leader.
+/// The maximum number of lines to falsify per [`Category`].
 ///
-/// With a higher limit, the test would fail on two falsifications that `client verify` misses: a REPLICATED line that
-/// names the wrong follower, and a higher term in a node's last HEARTBEAT line.
+/// This limit hides two known gaps in `client verify`, which are not in `UNDETECTABLE`. With a higher limit, the test
+/// would fail on a REPLICATED line that names the wrong follower, and on a higher term in a node's last HEARTBEAT line.
 const MAX_TRIES_PER_CATEGORY: usize = 8;
 
-/// A script for a simulated cluster. It covers an election, a follower that is down for 12 s, a leader crash, and a
-/// bulk append, which is logged as one line. A follower also installs a snapshot, and later restarts from it.
-const MAIN_SCRIPT: &str = "cluster 3
+/// A script for a simulated cluster. `mod.rs` describes the commands.
+const MAIN_SCRIPT: &str = r#"
+    # node_2 is elected, and replicates two writes.
+    cluster 3
     run 9s
-    append 2 \"a\"
+    append 2 "a"
     run 3s
-    put 2 \"k\" \"b\" \"c\"
+    put 2 "k" "b" "c"
     run 3s
+
+    # A follower is down for 12 s, and then catches up.
     crash 3
-    append 2 \"d\"
+    append 2 "d"
     run 12s
     restart 3
     run 5s
-    append 2 \"e\"
+    append 2 "e"
     run 5s
+
+    # The other follower misses a bulk append, which is logged as one line. It then installs a snapshot.
     crash 1
-    append 2 \"f\"
+    append 2 "f"
     run 2s
-    append-many 2 120 \"g\"
+    append-many 2 120 "g"
     run 2s
     snapshot 2
     run 9s
     restart 1
     run 5s
-    append 2 \"h\"
+    append 2 "h"
     run 5s
+
+    # That follower restarts from its snapshot.
     crash 1
     restart 1
     run 5s
-    append 2 \"i\"
+    append 2 "i"
     run 5s
+
+    # The leader crashes, and returns after the next election.
     crash 2
     run 25s
-    append 1 \"j\"
+    append 1 "j"
     run 2s
     restart 2
     run 5s
-    append 1 \"k\"
-    run 15s";
+    append 1 "k"
+    run 15s"#;
 
 /// A script in which the next leader overwrites the entries of a partitioned leader.
-const TRUNCATION_SCRIPT: &str = "cluster 3
+const TRUNCATION_SCRIPT: &str = r#"
+    cluster 3
     run 9s
-    append 2 \"a\"
+    append 2 "a"
     run 3s
     partition 2 | 1 3
-    append 2 \"b\"
-    append 2 \"c\"
+    append 2 "b"
+    append 2 "c"
     run 25s
-    append 1 \"d\"
+    append 1 "d"
     run 3s
     heal
     run 12s
-    append 1 \"e\"
-    run 30s";
+    append 1 "e"
+    run 30s"#;
 
 /// The changes that `client verify` may miss, because the falsified line can be consistent with all other lines. Each
-/// pair is the name of a change and the reason.
+/// pair is the name of a change and the reason. "Logged once" means that no other line shows the entry.
 const UNDETECTABLE: [(&str, &str); 9] = [
     ("APPEND text logged once", "the entry was never replicated, and was later overwritten"),
     ("START snapshot", "the node may have taken a snapshot and crashed before logging it"),
@@ -96,6 +105,13 @@ const UNDETECTABLE: [(&str, &str); 9] = [
     ("TRUNCATE last", "no other line shows how many entries were removed"),
 ];
 
+/// A change is counted separately for each kind of node that logs the line, such as "COMMIT index" on a "leader".
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Category {
+    change: String,
+    node_kind: &'static str,
+}
+
 /// How many falsified lines of one category `client verify` has detected and missed.
 #[derive(Default)]
 struct Counts {
@@ -105,8 +121,7 @@ struct Counts {
 
 #[derive(Default)]
 struct Results {
-    /// The keys are made by `category`.
-    counts_by_category: BTreeMap<String, Counts>,
+    counts_by_category: BTreeMap<Category, Counts>,
     /// A description of each missed change that is not in `UNDETECTABLE`.
     failures: String,
 }
@@ -117,7 +132,7 @@ fn verify_detects_falsified_log_lines() {
     let error_messages = sample_error_messages();
     let mut results = Results::default();
     for script in [MAIN_SCRIPT, TRUNCATION_SCRIPT] {
-        let events = runner::run_script(script);
+        let events = run_script(script);
         assert_eq!(violated_properties(&events), []);
 
         for (index, event) in events.iter().enumerate() {
@@ -128,29 +143,37 @@ fn verify_detects_falsified_log_lines() {
     }
 
     let Results { counts_by_category, failures } = results;
-    for (category, Counts { detected, missed }) in &counts_by_category {
-        println!("{category:<54} {detected:>3} detected, {missed:>2} missed");
+    for (Category { change, node_kind }, Counts { detected, missed }) in &counts_by_category {
+        let label = format!("{change:<36} {node_kind}");
+        println!("{label:<54} {detected:>3} detected, {missed:>2} missed");
     }
     assert!(failures.is_empty(), "these changes were not detected:\n{failures}");
 
     for kind in ["leader", "follower", "restarted", "installed a snapshot"] {
-        let is_covered = counts_by_category.keys().any(|category| category.ends_with(kind));
+        let is_covered = counts_by_category.keys().any(|category| category.node_kind == kind);
         assert!(is_covered, "no line comes from a node of kind {kind:?}");
     }
 
     // Keep `UNDETECTABLE` minimal: each change in it must have been missed at least once.
     for (change, _) in UNDETECTABLE {
-        let prefix = category(change, "");
         let was_missed =
-            counts_by_category.iter().any(|(category, counts)| category.starts_with(&prefix) && counts.missed > 0);
+            counts_by_category.iter().any(|(category, counts)| category.change == change && counts.missed > 0);
         assert!(was_missed, "{change} is always detected: remove it from UNDETECTABLE");
     }
 }
 
+/// Runs the commands, and returns the events that the nodes logged.
+fn run_script(script: &str) -> Vec<Event> {
+    let mut interpreter = Interpreter::default();
+    for line in script.lines().map(str::trim) {
+        if !line.is_empty() && !line.starts_with('#') {
+            interpreter.run(line).unwrap_or_else(|error| panic!("{line}: {error}"));
+        }
+    }
+    interpreter.logged_events
+}
+
 /// Replaces `events[index]` with the falsified line, and records whether `client verify` detects it.
-///
-/// For the first try in each category, also checks that inserting `error_messages` as ERROR lines does not change the
-/// verdict.
 fn try_falsification(
     events: &[Event],
     index: usize,
@@ -159,7 +182,8 @@ fn try_falsification(
     results: &mut Results,
 ) {
     let change = change_name(events, index, falsification);
-    let counts = results.counts_by_category.entry(category(&change, node_kind(events, index))).or_default();
+    let category = Category { change: change.clone(), node_kind: node_kind(events, index) };
+    let counts = results.counts_by_category.entry(category).or_default();
     let earlier_tries = counts.detected + counts.missed;
     if earlier_tries >= MAX_TRIES_PER_CATEGORY {
         return;
@@ -181,22 +205,30 @@ fn try_falsification(
     }
 
     if earlier_tries == 0 {
-        let error_event =
-            |text: &String| Event { fact: EventKind::Error { text: text.clone() }, ..falsified_event.clone() };
-        falsified_events.splice(index + 1..index + 1, error_messages.iter().map(error_event));
-        assert_eq!(
-            violated_properties(&falsified_events),
-            violations,
-            "{falsified_event}, with all ERROR lines after it"
-        );
+        assert_error_lines_do_not_matter(&falsified_events, index, error_messages, &violations);
     }
 }
 
-/// The padding aligns the printed table.
-fn category(change: &str, node_kind: &str) -> String {
-    format!("{change:<36} {node_kind}")
+/// A faulty node may also print ERROR lines. They must neither hide a violation nor cause one. This function inserts
+/// them after `events[index]`, and expects the same `violations` as without them.
+fn assert_error_lines_do_not_matter(
+    events: &[Event],
+    index: usize,
+    error_messages: &[String],
+    violations: &[Property],
+) {
+    let falsified_event = &events[index];
+
+    let mut with_errors = events[..=index].to_vec();
+    for text in error_messages {
+        with_errors.push(Event { fact: EventKind::Error { text: text.clone() }, ..falsified_event.clone() });
+    }
+    with_errors.extend_from_slice(&events[index + 1..]);
+
+    assert_eq!(violated_properties(&with_errors), violations, "{falsified_event}, with all ERROR lines after it");
 }
 
+/// Returns a name such as "COMMIT index": the topic of the line, and what was falsified.
 fn change_name(events: &[Event], index: usize, falsification: &Falsification) -> String {
     let mut name = format!("{} {}", falsification.event.fact.topic(), falsification.name);
 
@@ -240,8 +272,8 @@ fn node_kind(events: &[Event], index: usize) -> &'static str {
     }
 }
 
-/// Returns messages to insert as ERROR lines, which must not affect the verdict. They are the ERROR lines of the
-/// transcripts, and the message that a leader logs when another node leads the same term.
+/// Returns realistic texts for ERROR lines: those in the transcripts, and the one that a leader logs when another node
+/// leads the same term.
 fn sample_error_messages() -> Vec<String> {
     let mut error_messages = vec!["node_3 claims to be the leader of t2, but that is this node".to_owned()];
     let files = visible_entries(&transcript_dir()).map(|file| file.path());
@@ -257,67 +289,4 @@ fn sample_error_messages() -> Vec<String> {
     error_messages.dedup();
     assert!(error_messages.len() > 10, "{error_messages:?}");
     error_messages
-}
-
-/// Formats the events as log output, verifies the output, and returns the violated properties.
-fn violated_properties(events: &[Event]) -> Vec<Property> {
-    let text = format_log_output(&with_peer_lines(events));
-
-    let mut reader = LogReader::new();
-    reader.read("story.log", text.as_bytes()).unwrap();
-    let logs = reader.finish();
-    assert!(logs.holes.is_empty(), "{:?}", logs.holes);
-
-    let verdicts = check_properties(&logs).verdicts.into_iter();
-    verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Broken(_))).map(|(property, _)| property).collect()
-}
-
-/// The simulated nodes do not log their connections, but production nodes do. So whenever a node starts, this function
-/// adds a PEER line for both ends of each of the node's connections.
-fn with_peer_lines(events: &[Event]) -> Vec<Event> {
-    let mut all_events = Vec::new();
-    let mut last_events: BTreeMap<NodeId, &Event> = BTreeMap::new();
-    let mut disks: BTreeMap<NodeId, DiskId> = BTreeMap::new();
-
-    for event in events {
-        all_events.push(event.clone());
-        last_events.insert(event.node, event);
-
-        let EventKind::Start { disk: Some(disk), .. } = event.fact else {
-            assert!(disks.contains_key(&event.node), "a node's first line must be a START line with a disk: {event}");
-            continue;
-        };
-        disks.insert(event.node, disk);
-        for (&peer, peer_event) in &last_events {
-            if peer != event.node {
-                all_events.push(connected_event(event, peer, disks[&peer]));
-                all_events.push(connected_event(peer_event, event.node, disk));
-            }
-        }
-    }
-    all_events
-}
-
-/// Returns a PEER line with the same time, node, term and role as `last_event`.
-fn connected_event(last_event: &Event, peer: NodeId, peer_disk: DiskId) -> Event {
-    let why = "simulated".to_owned().into();
-    let fact = EventKind::Peer { peer, state: PeerState::Connected, why, disk: Some(peer_disk) };
-    Event { fact, ..last_event.clone() }
-}
-
-/// Formats the events as a node does. Each line ends with a *mark*, which consists of a line number and a checksum.
-fn format_log_output(events: &[Event]) -> String {
-    let mut markers: BTreeMap<NodeId, Marker> = BTreeMap::new();
-    let mut text = String::new();
-    for event in events {
-        let marker = markers.entry(event.node).or_default();
-        if matches!(event.fact, EventKind::Start { .. }) {
-            // The line numbers begin again when a node restarts.
-            *marker = Marker::default();
-        }
-
-        let mark = marker.next(&event.to_string());
-        let _ = writeln!(text, "{event} {mark}");
-    }
-    text
 }

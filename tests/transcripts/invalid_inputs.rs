@@ -1,5 +1,6 @@
 //! Tests the inputs that a transcript cannot inject, because the decoder or the handshake rejects them first. A program
-//! that uses the library with its own transport can still pass them to `Raft::step`.
+//! that uses the library with its own transport can still pass them to `Raft::step`. The *handshake* (`Hello`) is the
+//! first line on a connection, in which a node identifies itself and its cluster.
 //!
 //! A transcript is a test script for a simulated cluster. These tests use its commands (`mod.rs`) for their setup.
 
@@ -12,16 +13,16 @@ use crate::types::{Command, Entry, EntryId, Hello, NodeId, SnapshotMeta};
 /// node_2 sends a message, or changes its term, its leader or its log.
 ///
 /// `make_input` receives the sender's handshake.
-fn ignored_input(setup: &[&str], sender: u64, make_input: impl FnOnce(Hello) -> Input) -> Vec<String> {
+fn assert_ignored(setup: &[&str], sender: u64, make_input: impl FnOnce(Hello) -> Input) -> Vec<String> {
     let mut interpreter = Interpreter::default();
     for command in setup {
         interpreter.run(command).unwrap();
     }
     let status = interpreter.run("status 2").unwrap();
 
-    // A sender outside the cluster uses the handshake of the nearest member, with its own id.
-    let nearest_member = NodeId(sender.clamp(1, 3));
-    let input = make_input(Hello { node: NodeId(sender), ..interpreter.cluster.hello(nearest_member) });
+    // Only nodes 1 to 3 exist. Another sender borrows the handshake of one of them, so that only its id is wrong.
+    let member = NodeId(sender.clamp(1, 3));
+    let input = make_input(Hello { node: NodeId(sender), ..interpreter.cluster.hello(member) });
     interpreter.run_and_show(|cluster| cluster.handle_inputs(NodeId(2), vec![input])).unwrap();
     let lines = std::mem::take(&mut interpreter.output);
 
@@ -32,10 +33,11 @@ fn ignored_input(setup: &[&str], sender: u64, make_input: impl FnOnce(Hello) -> 
 
 #[test]
 fn message_from_a_node_that_is_not_a_peer_is_ignored() {
+    // Nodes 0 and 4 do not exist, and node 2 is the receiver itself.
     for sender in [0, 2, 4] {
         let message = Message { term: 1, body: Body::RequestVote { last: EntryId::ZERO, voter: None } };
         assert_eq!(
-            ignored_input(&["cluster 3"], sender, |from| Input::Message { from, message }),
+            assert_ignored(&["cluster 3"], sender, |from| Input::Message { from, message }),
             [format!(
                 "node_2 t0 FOLLOWER ERROR message from node_{sender}, which is not a peer in this cluster; ignored"
             )]
@@ -43,26 +45,36 @@ fn message_from_a_node_that_is_not_a_peer_is_ignored() {
     }
 }
 
+/// `Input::Arriving` reports that a long message from the leader is partly received, so that the leader is alive.
 #[test]
 fn partial_message_from_a_node_that_cannot_be_the_leader_is_ignored() {
-    let with_leader = ["cluster 3", "elect 1"].as_slice();
-    let without_leader = ["cluster 3", "elect 1", "crash 2", "restart 2"].as_slice();
-    for (setup, sender) in [(with_leader, 3), (without_leader, 2), (without_leader, 4)] {
-        let lines = ignored_input(setup, sender, |from| Input::Arriving { from, term: 1 });
+    let knows_leader = ["cluster 3", "elect 1"].as_slice();
+    let has_forgotten_leader = ["cluster 3", "elect 1", "crash 2", "restart 2"].as_slice();
+    let cases = [
+        (knows_leader, 3),         // node_2 knows that another node leads this term
+        (has_forgotten_leader, 2), // the receiver itself
+        (has_forgotten_leader, 4), // not a member
+    ];
+    for (setup, sender) in cases {
+        let lines = assert_ignored(setup, sender, |from| Input::Arriving { from, term: 1 });
         assert_eq!(lines, Vec::<String>::new(), "node_{sender}");
     }
 }
 
 #[test]
 fn entries_that_cannot_follow_the_log_are_ignored() {
-    let prev = EntryId::new(2, 2);
-    // An index is skipped, the term decreases, or the term is later than the leader's.
-    for id in [EntryId::new(4, 2), EntryId::new(3, 1), EntryId::new(3, 3)] {
+    // Each of the two elections below adds one entry, so the log ends at index 2 in term 2.
+    let prev = EntryId { index: 2, term: 2 };
+    let skips_index = EntryId { index: 4, term: 2 };
+    let has_lower_term = EntryId { index: 3, term: 1 };
+    let has_later_term_than_leader = EntryId { index: 3, term: 3 };
+
+    for id in [skips_index, has_lower_term, has_later_term_than_leader] {
         let entries = vec![Entry { id, command: Command::Noop }];
         let body = Body::AppendEntries { prev, commit: 2, heartbeat: false, round: 0, entries, sum: None };
         let message = Message { term: 2, body };
         assert_eq!(
-            ignored_input(&["cluster 3", "elect 3", "elect 1"], 1, |from| Input::Message { from, message }),
+            assert_ignored(&["cluster 3", "elect 3", "elect 1"], 1, |from| Input::Message { from, message }),
             [format!("node_2 t2 FOLLOWER ERROR append-entries from node_1: entry {id} after 2@2 in t2; ignored")]
         );
     }
@@ -70,13 +82,16 @@ fn entries_that_cannot_follow_the_log_are_ignored() {
 
 #[test]
 fn impossible_snapshot_chunk_is_ignored() {
-    // The snapshot is from a later term than its leader, or it is shorter than its chunk.
-    for (last, bytes) in [(EntryId::new(5, 2), 10), (EntryId::new(5, 1), 4)] {
-        let meta = SnapshotMeta { last, sum: 0, bytes, crc: 0 };
-        let message = Message { term: 1, body: Body::InstallSnapshot { meta, offset: 0, data: "01234".into() } };
+    let chunk = "01234";
+    let has_later_term_than_leader = SnapshotMeta { last: EntryId { index: 5, term: 2 }, bytes: 10, sum: 0, crc: 0 };
+    let is_shorter_than_chunk = SnapshotMeta { last: EntryId { index: 5, term: 1 }, bytes: 4, sum: 0, crc: 0 };
+
+    for meta in [has_later_term_than_leader, is_shorter_than_chunk] {
+        let message = Message { term: 1, body: Body::InstallSnapshot { meta, offset: 0, data: chunk.into() } };
+        let last = meta.last;
         let error = format!("install-snapshot from node_1: invalid chunk for the snapshot through {last}; ignored");
         assert_eq!(
-            ignored_input(&["cluster 3", "elect 1"], 1, |from| Input::Message { from, message }),
+            assert_ignored(&["cluster 3", "elect 1"], 1, |from| Input::Message { from, message }),
             [format!("node_2 t1 FOLLOWER ERROR {error}")]
         );
     }

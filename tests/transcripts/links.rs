@@ -2,12 +2,12 @@
 //! `tests/transcripts/mod.rs` describes each command.
 //!
 //! A *link* such as `1->2` carries messages in one direction. A message stays *in flight* on its link until a command
-//! delivers or removes it.
+//! delivers or removes it. `Members::some_links` parses the one or more links after a command, such as `1->2 *->3`.
 
 use super::commands::Interpreter;
 use crate::play::Direction;
 use crate::play::links::{MAX_EVENTS_PER_COMMAND, abbreviate};
-use crate::play::state::Envelope;
+use crate::play::state::{Envelope, VirtualCluster};
 use crate::raft::ready::Input;
 use crate::wire::peer;
 
@@ -34,29 +34,30 @@ impl Interpreter {
             }
             ("say", [link, message @ ..]) => self.deliver_forged(members.link(link)?, &message.join(" "))?,
             ("reverse", links) => {
-                let messages = self.cluster.take_messages(&members.some_links(links)?, None)?;
+                let messages = self.take_all_messages(links)?;
                 self.cluster.in_flight.extend(messages.into_iter().rev());
             }
+
+            // `delay` sets the messages that are now in flight aside, until `late` delivers them.
             ("delay", links) => {
-                let messages = self.cluster.take_messages(&members.some_links(links)?, None)?;
+                let messages = self.take_all_messages(links)?;
                 self.delayed.extend(messages);
             }
             ("late", links) => self.deliver_delayed(&members.some_links(links)?)?,
+
+            // A plain `deliver` skips a link from `slow` until `fast`.
             ("slow", links) => self.slow_links.extend(members.some_links(links)?),
             ("fast", links) => {
                 let fast_links = members.some_links(links)?;
                 self.slow_links.retain(|link| !fast_links.contains(link));
             }
+
             ("count", links) => self.show_message_count(&members.some_links(links)?),
             ("only", pairs) => self.keep_only_links(pairs)?,
-            ("lose", links) => {
-                let links = members.some_links(links)?;
-                self.run_and_show(|cluster| links.into_iter().try_for_each(|link| cluster.disconnect(link)))?;
-            }
-            ("connect", links) => {
-                let links = members.some_links(links)?;
-                self.run_and_show(|cluster| links.into_iter().try_for_each(|link| cluster.connect(link)))?;
-            }
+
+            // These close or open a connection, and tell its sender.
+            ("lose", links) => self.change_links(links, VirtualCluster::disconnect)?,
+            ("connect", links) => self.change_links(links, VirtualCluster::connect)?,
             _ => return Ok(false),
         }
         Ok(true)
@@ -81,7 +82,29 @@ impl Interpreter {
         self.cluster.take_messages(&links, position)
     }
 
-    /// Tells the receiver that the first message on the link has begun to arrive. The message stays in flight.
+    /// Removes and returns all messages in flight on the links.
+    fn take_all_messages(&mut self, links: &[&str]) -> Result<Vec<Envelope>, String> {
+        let links = self.members().some_links(links)?;
+        let position = None;
+        self.cluster.take_messages(&links, position)
+    }
+
+    fn change_links(
+        &mut self,
+        links: &[&str],
+        change: fn(&mut VirtualCluster, Direction) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let links = self.members().some_links(links)?;
+        self.run_and_show(|cluster| {
+            for link in links {
+                change(cluster, link)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Tells the receiver that the first message on the link has begun to arrive. The message stays in flight. On a
+    /// slow link, the first bytes of a long message already show a follower that its leader is alive.
     fn deliver_first_bytes(&mut self, link: Direction) -> Result<(), String> {
         let first_message = self.cluster.in_flight.iter().find(|envelope| envelope.link == link);
         let first_message = first_message.ok_or("no message is in flight on this link")?;
@@ -92,6 +115,7 @@ impl Interpreter {
         self.run_and_show(|cluster| cluster.handle_inputs(receiver, vec![input]))
     }
 
+    /// Delivers a message that the transcript has written. It is never in flight, so its `id` does not matter.
     fn deliver_forged(&mut self, link: Direction, line: &str) -> Result<(), String> {
         let (sender, _) = link;
         let hello = self.cluster.hello(sender);
@@ -99,6 +123,7 @@ impl Interpreter {
     }
 
     fn deliver_delayed(&mut self, links: &[Direction]) -> Result<(), String> {
+        // `extract_if` removes the matching messages from the list, and returns them.
         let delayed: Vec<Envelope> = self.delayed.extract_if(.., |envelope| links.contains(&envelope.link)).collect();
         if delayed.is_empty() {
             return Err("no message was delayed on these links".to_string());
@@ -133,6 +158,7 @@ impl Interpreter {
             self.output.push(description);
         }
 
+        // `deliver` itself discards a message that is lost.
         self.run_and_show_indented("    ", |cluster| cluster.deliver(envelope))
     }
 }
@@ -143,7 +169,7 @@ pub fn format_message(envelope: &Envelope) -> String {
 }
 
 /// Adds `round=0` to an AppendEntries line that has no `round` field, so that a transcript can omit the field when it
-/// injects a message with the `say` command.
+/// injects a message with the `say` command. The *round* is a counter of the leader, which the reply echoes.
 fn with_default_round(line: &str) -> String {
     let mut line = line.to_string();
     if line.starts_with("append-entries") && !line.contains(" round=") {

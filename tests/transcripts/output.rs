@@ -28,13 +28,13 @@ impl Interpreter {
         indent: &str,
         action: impl FnOnce(&mut VirtualCluster) -> Result<(), String>,
     ) -> Result<(), String> {
-        let waiting_before = self.nodes_waiting_for_disk();
+        let queues_before = self.queue_lengths_of_waiting_nodes();
         action(&mut self.cluster)?;
-        let waiting_after = self.nodes_waiting_for_disk();
+        let queues_after = self.queue_lengths_of_waiting_nodes();
 
         // Report each node that was already waiting for its disk, and has now queued another input.
-        for (id, old_count) in &waiting_before {
-            if waiting_after.get(id).is_some_and(|new_count| new_count > old_count) {
+        for (id, old_length) in &queues_before {
+            if queues_after.get(id).is_some_and(|new_length| new_length > old_length) {
                 self.output.push(format!("{indent}({id} waits for its disk; it takes this later)"));
             }
         }
@@ -42,16 +42,16 @@ impl Interpreter {
         self.show_log_lines_and_replies(indent);
 
         // Report each node that has started to wait for its disk.
-        for id in waiting_after.keys() {
-            if !waiting_before.contains_key(id) {
+        for id in queues_after.keys() {
+            if !queues_before.contains_key(id) {
                 self.show_pending_write(*id, indent);
             }
         }
         Ok(())
     }
 
-    /// Returns each node that has a pending sync, with the number of its queued inputs.
-    fn nodes_waiting_for_disk(&self) -> BTreeMap<NodeId, usize> {
+    /// Returns each node that waits for its disk, with the number of its queued inputs.
+    fn queue_lengths_of_waiting_nodes(&self) -> BTreeMap<NodeId, usize> {
         let nodes = self.cluster.nodes.iter().filter(|(_, node)| node.pending_sync.is_some());
         nodes.map(|(id, node)| (*id, node.inbox.len())).collect()
     }
@@ -67,6 +67,7 @@ impl Interpreter {
                 TraceItem::Client { request, answer: Some(answer), .. } => {
                     lines.push(format!("{indent}{request}: {}", answer.words));
                 }
+                // A request without a reply is not shown. A `Move` only counts towards the score in `client play`.
                 TraceItem::Client { .. } | TraceItem::Move => {}
             }
         }
@@ -75,7 +76,10 @@ impl Interpreter {
 
     fn show_pending_write(&mut self, id: NodeId, indent: &str) {
         let batch = self.cluster.nodes[&id].pending_sync.as_ref().and_then(|unsynced| unsynced.batch());
-        let records: Vec<String> = batch.iter().flat_map(|batch| &batch.records).map(format_record).collect();
+        let records: Vec<String> = match batch {
+            Some(batch) => batch.records.iter().map(format_record).collect(),
+            None => Vec::new(),
+        };
         self.output.push(format!("{indent}{id} writes, and waits for its disk: {}", records.join(", ")));
     }
 
@@ -88,7 +92,8 @@ impl Interpreter {
         self.logged_events.push(event.clone());
     }
 
-    /// Removes and returns the events that have not been shown yet, each with its formatted line.
+    /// Removes and returns the events that have not been shown yet, each with its formatted line. Discards the
+    /// replies to clients.
     pub fn take_events(&mut self) -> Vec<(Event, String)> {
         let mut events = Vec::new();
         for item in std::mem::take(&mut self.cluster.trace) {
@@ -170,7 +175,7 @@ impl Interpreter {
         self.output.push(format!("{id} lists: {list}"));
     }
 
-    /// Shows each key except `LOG_KEY`, with the list of strings that is stored under it.
+    /// Shows each key with the list of strings that is stored under it. `Store::lists` does not include `LOG_KEY`.
     pub fn show_keys(&mut self, id: NodeId) {
         let store = &self.cluster.node(id).store;
         let keys: Vec<String> =
@@ -204,16 +209,20 @@ fn are_similar(line: &str, other: &str) -> bool {
 /// Removes the time from a log line of the form `TIME NODE TERM ROLE TOPIC text`, and reduces the padding between the
 /// columns to single spaces.
 fn strip_time_and_padding(line: &str) -> String {
-    let mut columns = Vec::new();
-    let mut rest = line.trim_start();
-    for _ in 0..5 {
-        let (column, tail) = rest.split_once(' ').unwrap_or((rest, ""));
-        columns.push(column);
-        rest = tail.trim_start();
-    }
-    format!("{} {rest}", columns[1..].join(" "))
+    let (_time, rest) = split_first_column(line.trim_start());
+    let (node, rest) = split_first_column(rest);
+    let (term, rest) = split_first_column(rest);
+    let (role, rest) = split_first_column(rest);
+    let (topic, text) = split_first_column(rest);
+    format!("{node} {term} {role} {topic} {text}")
 }
 
+fn split_first_column(text: &str) -> (&str, &str) {
+    let (column, rest) = text.split_once(' ').unwrap_or((text, ""));
+    (column, rest.trim_start())
+}
+
+/// A *record* is one change to a node's persistent state.
 fn format_record(record: &Record) -> String {
     match record {
         Record::Vote { term, voted_for: Some(node) } => format!("t{term} with the vote for {node}"),

@@ -1,5 +1,6 @@
-//! The transcript commands that ask a node about its own state. They call the functions that a real node calls.
-//! A transcript is a test script for a simulated cluster, and `tests/transcripts/mod.rs` describes each command.
+//! The transcript commands that ask a node about its own state: its `Raft` algorithm and its `Store`, the state
+//! machine. A transcript is a test script for a simulated cluster, and `tests/transcripts/mod.rs` describes each
+//! command.
 
 use super::commands::Interpreter;
 use crate::raft::Raft;
@@ -31,7 +32,11 @@ impl Interpreter {
 
 /// The reply to `client log --local`, which the node answers from its own state, without asking the leader.
 fn local_read(raft: &Raft, store: &Store) -> String {
-    let answers = LocalReads::default().page(&Request::Log { from: 1, local: true }, raft, store, None);
+    // A long reply is split into pages. Only the first is shown.
+    let request = Request::Log { from: 1, local: true };
+    let time_since_leader_contact = None;
+    let answers = LocalReads::default().page(&request, raft, store, time_since_leader_contact);
+
     let items = answers.filter_map(|answer| match answer {
         Answer::Entry { id, text } => Some(format!("{id} {text:?}")),
         Answer::Error { text, .. } => Some(text),
@@ -42,11 +47,13 @@ fn local_read(raft: &Raft, store: &Store) -> String {
 
 /// The nodes that the reply to `client status` lists as untrusted, for example because they have lost their data.
 fn untrusted(raft: &Raft, store: &Store) -> String {
-    let nodes = questions::status(raft, store, &Metrics::default()).untrusted.unwrap_or_default();
+    let status = questions::status(raft, store, &Metrics::default());
+    let nodes = status.untrusted.unwrap_or_default();
     let items = nodes.iter().map(|(id, reason)| format!("{id} {reason}"));
     format!("lists as untrusted: {}", join_or(items, "nobody"))
 }
 
+/// Unlike in the Raft paper, a node saves its last committed entry in a file. This shows what it would save now.
 fn saved_commit(raft: &Raft, _: &Store) -> String {
     match raft.commit_to_save() {
         Some(id) => format!("saves {id} in its file `committed`"),

@@ -4,14 +4,38 @@
 use std::collections::BTreeMap;
 
 use crate::play::state::{TraceItem, VirtualCluster};
-use crate::play::{self, COMMANDS, Instruction, story};
+use crate::play::{self, COMMANDS, Instruction};
 use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::verify::logs::{LogReader, Verdict, check_properties};
 
-/// The 24 space-separated words that may be inserted into a command. The leading space makes the first word empty.
-const EDGE_CASE_WORDS: &str = " 0 1 2 3 9 10 -1 node_2 18446744073709551616 * 1->1 1->2.0 2->*.9 -> | \" \"\\u{0}\" \
-                         \"\\q\" 1ms 3600s 3601s bug=0 ü🦀\u{202e}";
+/// Words that may be inserted into a command: numbers, nodes, links, quotes, times and options, mostly at a limit.
+const EDGE_CASE_WORDS: &[&str] = &[
+    "",
+    "0",
+    "1",
+    "2",
+    "3",
+    "9",
+    "10",
+    "-1",
+    "node_2",
+    "18446744073709551616",
+    "*",
+    "1->1",
+    "1->2.0",
+    "2->*.9",
+    "->",
+    "|",
+    "\"",
+    r#""\u{0}""#,
+    r#""\q""#,
+    "1ms",
+    "3600s",
+    "3601s",
+    "bug=0",
+    "ü🦀\u{202e}",
+];
 
 #[test]
 fn random_stories_do_not_panic_or_violate_safety() {
@@ -22,28 +46,34 @@ fn random_stories_do_not_panic_or_violate_safety() {
         println!("seed {seed}");
         let lines = random_story(&mut Random::from_seed(seed));
         let text = lines.join("\n");
-        let story_error = story(&text).wrong;
+        let played = play::story(&text);
+        let story_error = played.wrong;
 
-        // `story` stops at the first invalid line. Run the lines again and skip the invalid ones, so that the later
-        // commands are tested too.
+        // `play::story` stops at the first invalid line. Run the lines again and skip the invalid ones, so that the
+        // later commands are tested too.
         let mut cluster = VirtualCluster::default();
         let error_count = execute_and_count_errors(&mut cluster, &lines);
         assert_eq!(error_count > 0, story_error.is_some(), "{text}\n{story_error:?}");
         rejected_count += error_count;
 
-        let log = format_output(cluster.trace);
-        let mut reader = LogReader::new();
-        reader.read("story", log.as_bytes()).expect("the log can be read");
-        for (property, verdict) in &check_properties(&reader.finish()).verdicts {
-            assert!(!matches!(verdict, Verdict::Broken(_)), "{property:?} is violated by\n{text}\n{log}");
-        }
-        election_count += log.matches("candidate -> leader").count();
+        let output = format_output(cluster.trace);
+        assert_no_violation(&text, &output);
+        election_count += output.matches("candidate -> leader").count();
     }
 
     assert!(
         rejected_count > 100 && election_count > 50,
         "too little coverage: {rejected_count} rejected commands, {election_count} elections"
     );
+}
+
+/// Checks the story's output as `client verify` does.
+fn assert_no_violation(story: &str, output: &str) {
+    let mut reader = LogReader::new();
+    reader.read("story", output.as_bytes()).expect("the log can be read");
+    for (property, verdict) in &check_properties(&reader.finish()).verdicts {
+        assert!(!matches!(verdict, Verdict::Broken(_)), "{property:?} is violated by\n{story}\n{output}");
+    }
 }
 
 fn random_story(rng: &mut Random) -> Vec<String> {
@@ -58,12 +88,12 @@ fn random_story(rng: &mut Random) -> Vec<String> {
     lines
 }
 
-/// Returns a command for a three-node cluster. Most commands are valid, but one in 30 gets an extra word.
+/// Returns a command for nodes 1 to 3, whatever the size of the cluster. One command in 30 gets an extra word.
 fn random_command(rng: &mut Random) -> String {
     let node = 1 + rng.below(3);
     let mut peer = 1 + rng.below(3);
     if peer == node {
-        peer = 1 + node % 3;
+        peer = if node == 3 { 1 } else { node + 1 };
     }
 
     let mut line = match rng.below(24) {
@@ -79,13 +109,14 @@ fn random_command(rng: &mut Random) -> String {
         20 => format!("cut {node}->{peer}"),
         21 => "heal".to_string(),
         22 => format!("run {}s", rng.below(20)),
+        // The example from the help text of any command.
         _ => COMMANDS[rng.below(COMMANDS.len() as u64) as usize].usage.to_string(),
     };
 
     if rng.below(30) == 0 {
         let mut words: Vec<&str> = line.split(' ').collect();
         let index = rng.below(words.len() as u64 + 1) as usize;
-        let extra_word = EDGE_CASE_WORDS.split(' ').nth(rng.below(24) as usize).unwrap_or_default();
+        let extra_word = EDGE_CASE_WORDS[rng.below(EDGE_CASE_WORDS.len() as u64) as usize];
         words.insert(index, extra_word);
         line = words.join(" ");
     }
@@ -95,7 +126,7 @@ fn random_command(rng: &mut Random) -> String {
 /// Executes every line, and returns the number of lines that could not be parsed or executed.
 fn execute_and_count_errors(cluster: &mut VirtualCluster, lines: &[String]) -> usize {
     let mut error_count = 0;
-    // The parser needs the strings that the story has used so far.
+    // The quoted strings of the commands so far. The parser lets an assertion such as `see "x"` name only these.
     let mut strings = Vec::new();
     for line in lines {
         let Ok(instruction) = Instruction::read(line, cluster.members(), &strings) else {
@@ -114,6 +145,7 @@ fn execute_and_count_errors(cluster: &mut VirtualCluster, lines: &[String]) -> u
 
 /// Formats the nodes' log lines and the clients' requests and replies.
 fn format_output(trace: Vec<TraceItem>) -> String {
+    // `run_line` formats an item. It ends each log line with a number and a checksum, and keeps their state here.
     let mut markers = BTreeMap::new();
     let mut output = String::new();
     for item in trace {

@@ -5,17 +5,15 @@ use std::fs;
 use std::path::Path;
 
 use super::commands::Interpreter;
-use crate::event::Event;
 
-/// One element of a parsed transcript.
 enum Part {
     CommentOrBlank(String),
     Command { line: String, line_number: usize, expected: Vec<String> },
 }
 
-/// Runs the transcript. Returns a diff of the expected and the actual output, or an empty string if they match. With
-/// `UPDATE_TRANSCRIPTS=1`, writes the actual output to the file instead.
-pub fn run_and_diff(path: &Path) -> String {
+/// Runs the transcript. Returns a diff of the expected and the actual output, or `None` if they match. With
+/// `UPDATE_TRANSCRIPTS=1`, writes the actual output to the file instead, and returns `None`.
+pub fn run_and_diff(path: &Path) -> Option<String> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
 
     // Build two versions of the whole file: one with the expected output, and one with the actual output.
@@ -46,9 +44,9 @@ pub fn run_and_diff(path: &Path) -> String {
         fs::write(path, actual_lines.join("\n") + "\n").unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     } else if actual_lines != expected_lines {
         let difference = format_diff(&expected_lines, &actual_lines);
-        return format!("\n{} has different output (- expected, + actual):\n\n{difference}", path.display());
+        return Some(format!("\n{} has different output (- expected, + actual):\n\n{difference}", path.display()));
     }
-    String::new()
+    None
 }
 
 fn parse(text: &str) -> Vec<Part> {
@@ -68,24 +66,17 @@ fn parse(text: &str) -> Vec<Part> {
     parts
 }
 
-/// Runs the commands, one per line, and returns the events that the nodes logged.
-pub fn run_script(commands: &str) -> Vec<Event> {
-    let mut interpreter = Interpreter::default();
-    for line in commands.lines().map(str::trim) {
-        interpreter.run(line).unwrap_or_else(|error| panic!("{line}: {error}"));
-    }
-    interpreter.logged_events
-}
-
 /// Formats the changed lines. The context starts at the preceding command, and ends three lines after the change.
 fn format_diff(expected: &[String], actual: &[String]) -> String {
     // The change is what remains after removing the equal lines at the start and at the end.
     let prefix_len = expected.iter().zip(actual).take_while(|(a, b)| a == b).count();
-    let (prefix, actual_rest) = actual.split_at(prefix_len);
+    let prefix = &actual[..prefix_len];
+    let actual_rest = &actual[prefix_len..];
     let expected_rest = &expected[prefix_len..];
 
     let suffix_len = expected_rest.iter().rev().zip(actual_rest.iter().rev()).take_while(|(a, b)| a == b).count();
-    let (added, suffix) = actual_rest.split_at(actual_rest.len() - suffix_len);
+    let suffix = &actual[actual.len() - suffix_len..];
+    let added = &actual_rest[..actual_rest.len() - suffix_len];
     let removed = &expected_rest[..expected_rest.len() - suffix_len];
 
     let command_start = prefix.iter().rposition(|line| line.starts_with("> ")).unwrap_or(0);
