@@ -1,13 +1,10 @@
-//! Records the history of a run of a student's nodes: calls, starts, stops and injected faults. Times are in seconds
-//! since the start of the run.
+//! A student's nodes are judged mainly by the calls between them. This file records those XML-RPC calls, together with
+//! the starts, stops and injected faults that may excuse a missing call. Times are in seconds since the run started.
 //!
 //! The nodes implement a course assignment: a simplified Raft in Python, whose log entries are strings. They run either
-//! in real time or in virtual time. In virtual time, a script of commands controls them. This script is called a
-//! *story*.
+//! in real time, or in virtual time under the control of a script, which is called a *story*.
 //!
-//! A *call* is one XML-RPC request to a node, with its response. It is *custom* if it differs from the assignment's
-//! code template. A *poll* is a call of `is_leader()`. XML-RPC reports a failed call as a *fault* response, which is
-//! unrelated to the *injected faults*, such as a pause or a cut link.
+//! Students may deviate from the assignment's code template. Such a call is *custom*, and is harder to judge.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -27,13 +24,16 @@ use super::traceback::PrintedException;
 const MAX_SHOWN_CHARS: usize = 200;
 /// The number of seconds for which a reply to `is_leader()` stays valid.
 const IS_LEADER_TTL: f64 = 3.0;
+/// How far back to search for a valid reply to `is_leader()`. A slow call may have started long before its reply.
+const POLL_SEARCH_SECS: f64 = 9.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
     Node(NodeId),
     /// The client, which appends strings to the replicated log.
     Client,
-    /// The autograder or a story. Both poll `is_leader()`, and request votes on behalf of other nodes.
+    /// The autograder or a story. Both *poll* the nodes by calling `is_leader()`, and request votes on behalf of other
+    /// nodes. Reports show this caller as "exam".
     Examiner,
 }
 
@@ -81,6 +81,7 @@ pub enum RunEvent {
     CallEnded(usize),
     Started(NodeId),
     Stopped(NodeId),
+    /// A fault such as a pause or a cut link. It is unrelated to [`MethodResponse::Fault`], XML-RPC's error response.
     FaultInjected(NodeId, Fault),
     /// A node printed the traceback of an exception.
     Raised(NodeId, PrintedException),
@@ -194,12 +195,13 @@ impl History {
     /// Returns the calls since the node's last start, or `None` if some of them have been discarded.
     pub fn calls_since_start(&self, node: NodeId) -> Option<impl Iterator<Item = &RecordedCall> + Clone> {
         let started_at = *self.started_at.get(&node)?;
-        // Calls are numbered from 0, so a higher number in first place shows that older calls have been discarded.
-        if let Some(oldest) = self.calls.first()
-            && oldest.number > 0
-            && oldest.at >= started_at
-        {
-            return None;
+        if let Some(oldest_kept) = self.calls.first() {
+            // Calls are numbered from 0.
+            let has_discarded_calls = oldest_kept.number > 0;
+            let reaches_back_before_start = oldest_kept.at < started_at;
+            if has_discarded_calls && !reaches_back_before_start {
+                return None;
+            }
         }
         Some(self.calls.iter().filter(move |call| call.at >= started_at))
     }
@@ -212,11 +214,10 @@ impl History {
     /// Returns a custom call that may contain `text` in encoded form. Returns `None` if there is no custom call in the
     /// time range, or if any call in it contains `text` literally.
     pub fn find_call_that_may_encode(&self, time_range: RangeFrom<f64>, text: &str) -> Option<&RecordedCall> {
-        let custom_call = self.peer_calls(time_range.clone()).find(|call| call.is_custom())?;
-        if self.peer_calls(time_range).any(|call| call.contains_text(text)) {
+        if self.peer_calls(time_range.clone()).any(|call| call.contains_text(text)) {
             return None;
         }
-        Some(custom_call)
+        self.peer_calls(time_range).find(|call| call.is_custom())
     }
 
     /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply has expired, or if
@@ -225,12 +226,12 @@ impl History {
         let started_at = *self.started_at.get(&node)?;
         let Some(NodeState::Serving(_)) = self.nodes.get(&node) else { return None };
 
-        // A reply expires relative to the end of its call. Search three times as far back, to include slow calls.
-        let search_from = started_at.max(now - 3.0 * IS_LEADER_TTL);
-        let recent_calls = self.calls.iter().rev().take_while(|call| call.at > search_from);
-        let is_fresh = |call: &RecordedCall| call.ended_at.is_some_and(|ended_at| ended_at > now - IS_LEADER_TTL);
-        let mut polls = recent_calls.filter(|call| call.to == node && call.is_leader_poll());
-        let latest_poll = polls.find(|call| is_fresh(call))?;
+        let search_from = started_at.max(now - POLL_SEARCH_SECS);
+        let newest_first = self.calls.iter().rev().take_while(|call| call.at > search_from);
+        let mut polls = newest_first.filter(|call| call.to == node && call.is_leader_poll());
+
+        let expired_until = now - IS_LEADER_TTL;
+        let latest_poll = polls.find(|poll| poll.ended_at.is_some_and(|ended_at| ended_at > expired_until))?;
 
         match latest_poll.response {
             Some(MethodResponse::Value(_)) => Some(latest_poll),
@@ -287,10 +288,14 @@ impl History {
 impl RecordedCall {
     /// Returns the calling node. For a vote request from the examiner, returns the candidate.
     pub fn calling_node(&self) -> Option<NodeId> {
-        match (self.from, self.request.params.last()) {
-            (Caller::Node(node), _) => Some(node),
-            (Caller::Examiner, Some(Value::Int(candidate))) => Some(NodeId(u64::try_from(*candidate).ok()?)),
-            _ => None,
+        match self.from {
+            Caller::Node(node) => Some(node),
+            Caller::Client => None,
+            Caller::Examiner => {
+                // Of the examiner's calls, only `request_vote(TERM, CANDIDATE)` has two parameters.
+                let [_term, Value::Int(candidate)] = &self.request.params[..] else { return None };
+                u64::try_from(*candidate).ok().map(NodeId)
+            }
         }
     }
 
@@ -302,12 +307,14 @@ impl RecordedCall {
         self.request.method == "request_vote"
     }
 
-    /// Every call between nodes counts as a heartbeat, except vote requests and `is_leader()`.
+    /// Returns true if this call between nodes may be a heartbeat. Students can add their own methods, so every call
+    /// counts, except vote requests and `is_leader()`.
     pub fn is_heartbeat(&self) -> bool {
         !self.is_vote_request() && !self.is_leader_poll()
     }
 
-    /// Returns true if only a leader makes this kind of call.
+    /// Returns true if the method's name shows that only a leader makes this call, such as `send_heartbeat` or
+    /// `append_entries`. This is stricter than [`Self::is_heartbeat`].
     pub fn implies_leadership(&self) -> bool {
         let name = self.request.method.to_lowercase();
         name.contains("heartbeat") || name.contains("append")
@@ -371,24 +378,24 @@ impl RecordedCall {
 
 // The response.
 impl RecordedCall {
-    /// Returns true if the response is truthy in Python. A student's `if node.request_vote(…):` treats any truthy
-    /// response as a granted vote.
+    /// The test for a granted vote, or any other yes. A student's `if node.request_vote(…):` treats every response as
+    /// True that is truthy in Python.
     pub fn returned_truthy(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Value(value)) if value.is_true())
     }
 
-    /// Returns true if the method returned False or 0.
-    pub fn returned_false(&self) -> bool {
+    /// The test for a vote that was clearly refused. A call that failed or is pending does not count.
+    pub fn returned_false_or_zero(&self) -> bool {
         matches!(self.response, Some(MethodResponse::Value(Value::Bool(false) | Value::Int(0))))
     }
 
-    /// Returns true if the method returned any value other than False.
+    /// The test for an accepted heartbeat. Only False rejects a heartbeat, so any other value counts, even 0.
     pub fn is_accepted(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Value(value)) if *value != Value::Bool(false))
     }
 
-    /// Returns true if the method returned None. Python's XML-RPC server reports None as a fault, unless it was created
-    /// with `allow_none=True`.
+    /// Returns true if the method returned None. Python's XML-RPC server reports None as an error (a *fault*), unless
+    /// it was created with `allow_none=True`.
     pub fn returned_none(&self) -> bool {
         matches!(&self.response, Some(MethodResponse::Fault(reason)) if reason.contains("cannot marshal None"))
     }

@@ -9,7 +9,8 @@
 //! - `leader_receive_log(ENTRY)`, from the client to the leader. This call is an *append*.
 //! - `is_leader()`, with which the nodes are polled.
 //!
-//! Each `check_…` method looks for one kind of violation, or combines such methods for an append or a whole run.
+//! [`History::check_real_time_run`] and [`History::check_virtual_time_run`] check a whole run. The autograder also
+//! calls the checks for single rules directly.
 
 use std::collections::BTreeSet;
 
@@ -25,35 +26,10 @@ const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
 const DELIVERY_MARGIN: f64 = 1.0;
 /// The number of most recent client calls that [`History::check_virtual_time_run`] checks.
 const MAX_CHECKED_CLIENT_CALLS: usize = 10;
+/// The number of failed deliveries that the evidence for a violation shows.
+const MAX_SHOWN_DELIVERIES: usize = 4;
 /// Correct nodes exchange a heartbeat or a vote request at least once in this many seconds.
 const MAX_SILENCE: f64 = 25.0;
-
-// Each rule has two lines: the assignment's requirement, and a hint in the form of a question.
-const RULE_ONE_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
-  Does request_vote() remember the term in which it voted, or only the candidate?";
-const RULE_KEEP_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
-  A heartbeat arrived between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
-const RULE_SELF_VOTE: &str = "A candidate votes for itself: that is its one vote in this term.
-  Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
-const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
-  Which answers of request_vote() does the candidate count, and what does it compare the count with?";
-const RULE_ACK_AFTER_COMMIT: &str =
-    "The client gets True only when the entry is committed: when a majority has accepted it.
-  Does the result of leader_receive_log() depend on what the followers answered?";
-const RULE_COMMIT_NEEDS_FOLLOWER: &str =
-    "The client gets True only when the entry is committed: when two of the three nodes have it.
-  Does the leader return True without a commit, count a failed call as a yes, or omit stopped nodes from the total?";
-pub const RULE_SERVE_ON_PORT: &str =
-    "A node serves is_leader, request_vote, heartbeat and leader_receive_log by XML-RPC on 0.0.0.0, port 1234.
-  What does python3 FILE 1 print, in a terminal?";
-pub const RULE_RETURN_VALUE: &str = "Each of the assignment's four methods returns an answer.
-  Which path ends with an exception, or without a return? Is the method registered, and does the call match it?";
-const RULE_ELECTION_TIMEOUT: &str = "A node that gets no heartbeat for 6 to 10 s starts an election.
-  Has a thread died from an exception, or does it wait for something that never comes?";
-pub const RULE_REPLICATE: &str = "The leader sends each string to all running followers. Then the client gets True.
-  Which heartbeat carries the string, and to whom? Does leader_receive_log() return or wait for a lock before that?";
-
-pub const STDLIB_ONLY_HINT: &str = "the assignment forbids modules that are not part of Python";
 
 /// One line of the evidence for a violation, usually a call.
 #[derive(Clone, Debug)]
@@ -74,6 +50,7 @@ impl EvidenceLine {
 
 /// A violated rule, with the calls that show the violation.
 pub struct Violation {
+    /// Two lines: the assignment's requirement, and a hint in the form of a question.
     pub rule: &'static str,
     /// A description of the incorrect behaviour.
     pub message: String,
@@ -92,13 +69,14 @@ impl Violation {
     fn new(node: NodeId, rule: &'static str, message: String, calls: &[(&RecordedCall, &'static str)]) -> Violation {
         let mut evidence = Vec::new();
         for (call, remark) in calls {
-            let mut line = call.evidence_line(remark);
-            line.page_line = Some(call.line_in_lane(node));
             // For a client call, the evidence is the reply, so use the time of the reply.
-            if call.from == Caller::Client {
-                line.at = call.ended_at.unwrap_or(call.at);
-            }
-            evidence.push(line);
+            let at = if call.from == Caller::Client { call.ended_at.unwrap_or(call.at) } else { call.at };
+            evidence.push(EvidenceLine {
+                at,
+                text: call.to_string(),
+                remark,
+                page_line: Some(call.line_in_lane(node)),
+            });
         }
         Violation { rule, message, evidence }
     }
@@ -160,10 +138,10 @@ fn parse_vote_request(call: &RecordedCall) -> Option<VoteRequest<'_>> {
         return None;
     }
 
-    // The reply, if there is one, must be a boolean.
+    // The reply, if there is one, must clearly mean yes or no.
     let is_valid_reply = match call.response {
         None | Some(MethodResponse::Value(Value::Bool(_) | Value::Int(0 | 1))) => true,
-        // If the autograder sent the request, accept any integer as a boolean. As in Python, only 0 means false.
+        // The autograder reads any other integer as Python does: as yes. Between nodes, such a call is not judged.
         Some(MethodResponse::Value(Value::Int(_))) => call.from == Caller::Examiner,
         _ => false,
     };
@@ -172,6 +150,15 @@ fn parse_vote_request(call: &RecordedCall) -> Option<VoteRequest<'_>> {
     }
     Some(VoteRequest { call, term, candidate })
 }
+
+const RULE_ONE_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
+  Does request_vote() remember the term in which it voted, or only the candidate?";
+const RULE_KEEP_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
+  A heartbeat arrived between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
+const RULE_SELF_VOTE: &str = "A candidate votes for itself: that is its one vote in this term.
+  Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
+const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
+  Which answers of request_vote() does the candidate count, and what does it compare the count with?";
 
 // Elections.
 impl History {
@@ -189,7 +176,7 @@ impl History {
             if let Some(first_vote) = conflicting_vote {
                 return Some(self.double_vote_violation(node, first_vote, vote));
             }
-            if let Some(violation) = check_vote_of_candidate(node, vote, &requests) {
+            if let Some(violation) = check_candidate_votes_for_rival(node, vote, &requests) {
                 return Some(violation);
             }
             earlier_votes.push(vote);
@@ -216,22 +203,12 @@ impl History {
     /// refused its last request.
     pub fn check_minority_leader(&self, node: NodeId) -> Option<Violation> {
         let calls = self.calls_since_start(node)?;
-        let is_sent_to_peer = |call: &RecordedCall| call.from == Caller::Node(node) && call.to != node;
-
-        // Find the first call that shows the node acting as the leader.
-        let is_own_heartbeat = |call: &RecordedCall| is_sent_to_peer(call) && call.request.method == "heartbeat";
-        let is_true_poll = |call: &RecordedCall| call.to == node && call.confirms_leadership();
-        let leadership_call = calls.clone().find(|call| is_own_heartbeat(call) || is_true_poll(call))?;
-        let (leader_since, remark) = if is_own_heartbeat(leadership_call) {
-            (leadership_call.at, "only a leader does this")
-        } else {
-            // For `is_leader()`, use the time of the reply. The node may have won while the call was pending.
-            (leadership_call.ended_at?, "this must be False")
-        };
+        let leadership = first_sign_of_leadership(node, calls.clone())?;
 
         // Give up if any request was granted, even in an earlier election: the node may lead because of that vote.
-        let requests: Vec<_> =
-            calls.filter(|call| is_sent_to_peer(call) && call.is_vote_request() && call.at < leader_since).collect();
+        let requests: Vec<_> = calls
+            .filter(|call| is_call_to_peer(node, call) && call.is_vote_request() && call.at < leadership.since)
+            .collect();
         if requests.iter().any(|call| call.returned_truthy()) {
             return None;
         }
@@ -239,20 +216,53 @@ impl History {
         // Both other nodes must have refused in the last election. The requests of an election have equal parameters.
         let last_call = *requests.last()?;
         let last_election: Vec<_> = requests.into_iter().filter(|call| call.request == last_call.request).collect();
+        // A node has only two peers, so two different receivers are both of them.
         let asked_both_peers = last_election.iter().any(|call| call.to != last_call.to);
-        let all_refused = last_election.iter().all(|call| call.returned_false() && call.ended_before(leader_since));
+        let all_refused =
+            last_election.iter().all(|call| call.returned_false_or_zero() && call.ended_before(leadership.since));
         if !asked_both_peers || !all_refused {
             return None;
         }
 
         let mut evidence: Vec<_> = last_election.into_iter().map(|call| (call, "refused")).collect();
-        evidence.push((leadership_call, remark));
+        evidence.push((leadership.call, leadership.remark));
         Some(Violation::new(node, RULE_MAJORITY, format!("{node} leads, though both others refused"), &evidence))
     }
 }
 
+/// A call that shows a node acting as the leader.
+struct SignOfLeadership<'a> {
+    call: &'a RecordedCall,
+    /// The node was the leader at this time, at the latest.
+    since: f64,
+    /// The remark for `call` in the evidence.
+    remark: &'static str,
+}
+
+/// Finds the first heartbeat from `node`, or the first `is_leader()` to which it has replied True.
+fn first_sign_of_leadership<'a>(
+    node: NodeId,
+    calls: impl Iterator<Item = &'a RecordedCall>,
+) -> Option<SignOfLeadership<'a>> {
+    for call in calls {
+        if is_call_to_peer(node, call) && call.request.method == "heartbeat" {
+            return Some(SignOfLeadership { call, since: call.at, remark: "only a leader does this" });
+        }
+        if call.to == node && call.confirms_leadership() {
+            // Use the time of the reply, because the node may have won while the call was pending.
+            let replied_at = call.ended_at?;
+            return Some(SignOfLeadership { call, since: replied_at, remark: "this must be False" });
+        }
+    }
+    None
+}
+
+fn is_call_to_peer(node: NodeId, call: &RecordedCall) -> bool {
+    call.from == Caller::Node(node) && call.to != node
+}
+
 /// Detects that `node` had already voted for itself when it granted `vote` to another node in the same term.
-fn check_vote_of_candidate(node: NodeId, vote: &VoteRequest, requests: &[VoteRequest]) -> Option<Violation> {
+fn check_candidate_votes_for_rival(node: NodeId, vote: &VoteRequest, requests: &[VoteRequest]) -> Option<Violation> {
     let own_requests: Vec<&RecordedCall> = requests
         .iter()
         .filter(|request| request.call.from == Caller::Node(node) && request.term == vote.term)
@@ -260,24 +270,29 @@ fn check_vote_of_candidate(node: NodeId, vote: &VoteRequest, requests: &[VoteReq
         .collect();
     let earlier_request = own_requests.iter().find(|call| call.at < vote.call.at)?;
 
-    // A request to another node implies that the candidate has voted for itself. But some candidates cast their own
-    // vote by calling their own `request_vote()`, possibly after calling the other nodes. That call counts only if it
-    // returned True before `vote`.
-    for call in &own_requests {
-        let implies_self_vote = if call.to == node {
-            call.returned_truthy() && call.ended_before(vote.call.at)
-        } else {
-            call.ended_at.is_some()
-        };
-        if !implies_self_vote {
-            return None;
-        }
+    // Usually, a request to another node implies that the candidate has voted for itself. But some candidates cast that
+    // vote by calling their own `request_vote()`. Such a call must have returned True before `vote`.
+    let mut calls_to_itself = own_requests.iter().filter(|call| call.to == node);
+    let lacks_own_vote = calls_to_itself.any(|call| !call.returned_truthy() || !call.ended_before(vote.call.at));
+    // A candidate may call itself after the other nodes. So while any request is pending, that call may still follow.
+    let is_still_asking = own_requests.iter().any(|call| call.ended_at.is_none());
+    if lacks_own_vote || is_still_asking {
+        return None;
     }
 
     let evidence = [(*earlier_request, "as a candidate, it has voted for itself"), (vote.call, "this must be False")];
     let message = format!("{node} is a candidate in term {}, but votes for another node", vote.term);
     Some(Violation::new(node, RULE_SELF_VOTE, message, &evidence))
 }
+
+const RULE_ACK_AFTER_COMMIT: &str =
+    "The client gets True only when the entry is committed: when a majority has accepted it.
+  Does the result of leader_receive_log() depend on what the followers answered?";
+const RULE_COMMIT_NEEDS_FOLLOWER: &str =
+    "The client gets True only when the entry is committed: when two of the three nodes have it.
+  Does the leader return True without a commit, count a failed call as a yes, or omit stopped nodes from the total?";
+pub const RULE_REPLICATE: &str = "The leader sends each string to all running followers. Then the client gets True.
+  Which heartbeat carries the string, and to whom? Does leader_receive_log() return or wait for a lock before that?";
 
 // Replication.
 impl History {
@@ -298,14 +313,17 @@ impl History {
         let are_followers_stopped =
             self.nodes.iter().all(|(node, state)| *node == leader || matches!(state, NodeState::Stopped));
         let (rule, reason) = if !deliveries.is_empty() {
+            // The leader has sent the string, but ignored the answers.
             (RULE_ACK_AFTER_COMMIT, "no follower accepted the string")
         } else if are_followers_stopped {
+            // The leader has committed the string on its own.
             (RULE_COMMIT_NEEDS_FOLLOWER, "both followers are stopped")
         } else {
+            // A follower is running, but the leader has not sent it the string.
             (RULE_REPLICATE, "no follower accepted the string")
         };
 
-        let mut evidence: Vec<_> = deliveries.into_iter().take(4).map(|call| (call, "")).collect();
+        let mut evidence: Vec<_> = deliveries.into_iter().take(MAX_SHOWN_DELIVERIES).map(|call| (call, "")).collect();
         evidence.push((append, "this must not be True"));
         Some(Violation::new(leader, rule, format!("the client gets True, although {reason}"), &evidence))
     }
@@ -324,9 +342,11 @@ impl History {
         if self.last_disruption_at >= append.at {
             return None;
         }
+
+        // Time limits do not apply in virtual time. An infinite `now` turns off the allowance for messages in flight.
+        let now = f64::INFINITY;
         let mut followers = self.started_at.keys().filter(|node| **node != append.to);
-        // With an infinite `now`, the check does not wait for messages in flight.
-        followers.find_map(|node| self.check_missed_delivery(append, *node, f64::INFINITY))
+        followers.find_map(|node| self.check_missed_delivery(append, *node, now))
     }
 
     /// Checks the replication of the client's latest string in real time.
@@ -335,29 +355,18 @@ impl History {
             self.calls.iter().filter(|call| call.from == Caller::Client && call.appended_text().is_some()).collect();
         let (append, earlier_appends) = appends.split_last()?;
         let text = append.appended_text()?;
+        let replied_at = append.ended_at?;
 
-        // Require a quiet period before the append: no other pending append, node start, node stop or injected fault.
-        let quiet_since = append.at - MAX_HEARTBEAT_INTERVAL;
-        let overlaps_previous = earlier_appends.last().is_some_and(|previous| !previous.ended_before(quiet_since));
-        if overlaps_previous || self.last_disruption_at >= quiet_since || !self.link_faults.is_empty() {
-            return None;
-        }
-
-        // Skip the check if the string may still be in flight. Also skip it if the client has appended the same string
-        // before, because the calls for the two appends would be indistinguishable.
-        let may_be_in_flight = now <= append.ended_at? + DELIVERY_MARGIN;
+        let may_be_in_flight = now <= replied_at + DELIVERY_MARGIN;
+        // The calls for two appends of the same string would be indistinguishable.
         let is_repeated = earlier_appends.iter().any(|call| call.contains_text(text));
-        if may_be_in_flight || is_repeated || !self.can_track_string(append, text) {
+        let was_quiet = self.was_quiet_before(append, earlier_appends);
+        if may_be_in_flight || is_repeated || !was_quiet || !self.can_track_string(append, text) {
             return None;
         }
 
-        // Only the nodes that accepted a heartbeat shortly before the append are expected to receive the string.
-        let followers: BTreeSet<NodeId> = self
-            .peer_calls(quiet_since - MAX_HEARTBEAT_INTERVAL..)
-            .take_while(|call| call.at < append.at)
-            .filter(|call| call.from == Caller::Node(append.to) && call.is_heartbeat() && call.is_accepted())
-            .map(|call| call.to)
-            .collect();
+        // Only the nodes that were following this leader are expected to receive the string.
+        let followers = self.followers_before(append);
         if followers.is_empty() {
             return None;
         }
@@ -366,6 +375,25 @@ impl History {
             return Some(violation);
         }
         followers.into_iter().find_map(|node| self.check_missed_delivery(append, node, now))
+    }
+
+    /// Returns true if nothing can have interfered with `append`. From one heartbeat interval before it until now,
+    /// there must be no node start, node stop or injected fault. The previous append must have ended before that time.
+    fn was_quiet_before(&self, append: &RecordedCall, earlier_appends: &[&RecordedCall]) -> bool {
+        let quiet_since = append.at - MAX_HEARTBEAT_INTERVAL;
+        let has_previous_ended = earlier_appends.last().is_none_or(|previous| previous.ended_before(quiet_since));
+        has_previous_ended && self.last_disruption_at < quiet_since && self.link_faults.is_empty()
+    }
+
+    /// Returns the nodes that accepted a heartbeat from the leader in the two heartbeat intervals before `append`.
+    fn followers_before(&self, append: &RecordedCall) -> BTreeSet<NodeId> {
+        let leader = Caller::Node(append.to);
+        let since = append.at - MAX_HEARTBEAT_INTERVAL - MAX_HEARTBEAT_INTERVAL;
+        self.peer_calls(since..)
+            .take_while(|call| call.at < append.at)
+            .filter(|call| call.from == leader && call.is_heartbeat() && call.is_accepted())
+            .map(|call| call.to)
+            .collect()
     }
 
     /// Detects that `node` missed a committed string. This is the case if no call has carried the string to `node`,
@@ -405,6 +433,16 @@ impl History {
 fn is_simple_string(text: &str) -> bool {
     text.split(' ').all(|word| !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric()))
 }
+
+pub const RULE_SERVE_ON_PORT: &str =
+    "A node serves is_leader, request_vote, heartbeat and leader_receive_log by XML-RPC on 0.0.0.0, port 1234.
+  What does python3 FILE 1 print, in a terminal?";
+pub const RULE_RETURN_VALUE: &str = "Each of the assignment's four methods returns an answer.
+  Which path ends with an exception, or without a return? Is the method registered, and does the call match it?";
+const RULE_ELECTION_TIMEOUT: &str = "A node that gets no heartbeat for 6 to 10 s starts an election.
+  Has a thread died from an exception, or does it wait for something that never comes?";
+
+pub const STDLIB_ONLY_HINT: &str = "the assignment forbids modules that are not part of Python";
 
 // Nodes that do not work at all, and warnings.
 impl History {
