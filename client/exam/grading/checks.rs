@@ -68,6 +68,7 @@ pub enum Grade {
 
 impl fmt::Display for Grade {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Unlike `write!`, `pad` applies a width such as `{:<4}`, with which the report aligns its columns.
         f.pad(match self {
             Grade::Ok => "ok",
             Grade::Fail => "FAIL",

@@ -9,6 +9,7 @@
 //! - `checks` lists the checks. `startup`, `three_nodes`, `same_log`, `votes`, `single_node` and `output` implement
 //!   them.
 //! - `trial` controls the nodes during a check. It records each step in a *story*, a script that can be replayed.
+//! - `timing` adapts the time limits of a trial to the student's election timeout and heartbeat interval.
 //! - `problem` finds the first step of the protocol that is missing or broken.
 //! - `story` shortens the story of a failed check.
 //! - `result` defines the result of a check, and `report` formats the results as text.
@@ -29,6 +30,7 @@ mod startup;
 mod story;
 mod submissions;
 mod three_nodes;
+mod timing;
 mod trial;
 mod votes;
 

@@ -7,7 +7,8 @@
 //! A node in which the search finds an entry is a *holder* of that entry.
 //!
 //! The check controls the nodes through a [`Trial`], which records each step in a script that reproduces a failure. A
-//! *claim* is an assertion in that script, such as `see leader 1`.
+//! *claim* is an assertion in that script, such as `see leader 1`. The check is *inconclusive* if it can neither pass
+//! nor fail the nodes, for example because the search finds an entry on no node.
 
 use raft_lab::types::NodeId;
 
@@ -58,8 +59,10 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
     if let Some(missing) = find_missing_entry(&appends, &holders_by_entry) {
         return fail_for_missing_entry(&mut trial, &appends, missing);
     }
-    if let Some(index) = holders_by_entry.iter().position(Vec::is_empty) {
-        return trial.inconclusive(format!("no node has the text \"{}\", in memory or in a file", TEST_ENTRIES[index]));
+    for (text, holders) in TEST_ENTRIES.into_iter().zip(&holders_by_entry) {
+        if holders.is_empty() {
+            return trial.inconclusive(format!("no node has the text \"{text}\", in memory or in a file"));
+        }
     }
     Ok("all three nodes store two strings that are sent in quick succession".to_string())
 }
@@ -68,8 +71,8 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
 fn append_test_entries(trial: &mut Trial, leader: NodeId) -> Result<Vec<RecordedCall>, CheckError> {
     let mut appends = Vec::new();
     for text in TEST_ENTRIES {
-        // Let a round of empty heartbeats end. The check `mid-round` tests a string that arrives during one.
-        trial.wait_until(1.0, |trial| is_only_first_entry_in_flight(trial.world))?;
+        // A string that arrives during a round of empty heartbeats is the subject of the check `mid-round`. Avoid that.
+        trial.wait_until(1.0, |trial| !is_empty_heartbeat_in_flight(trial.world))?;
 
         let append = trial.append_with_retries(leader, text)?;
         if !append.returned_truthy() {
@@ -81,14 +84,16 @@ fn append_test_entries(trial: &mut Trial, leader: NodeId) -> Result<Vec<Recorded
     Ok(appends)
 }
 
-/// Also returns true if no message is in flight.
-fn is_only_first_entry_in_flight(world: &World) -> bool {
-    world.in_flight.iter().all(|message| world.history.calls[message.call].contains_text(TEST_ENTRIES[0]))
+/// Before the second append, only the first entry can be on its way. So any message whose call lacks that entry counts
+/// as an empty heartbeat, or as the reply to one.
+fn is_empty_heartbeat_in_flight(world: &World) -> bool {
+    let mut calls_in_flight = world.in_flight.iter().map(|message| &world.history.calls[message.call]);
+    calls_in_flight.any(|call| !call.contains_text(TEST_ENTRIES[0]))
 }
 
 /// Waits for a few heartbeats. Then returns, for each of [`TEST_ENTRIES`], the nodes that store it.
 fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckError> {
-    trial.wait_for_replication()?;
+    trial.sleep_for_two_heartbeats()?;
     if let Some(node) = trial.exited_node() {
         return trial.inconclusive_with_problem(&format!("{node} is down"));
     }
@@ -105,17 +110,19 @@ fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckErr
 }
 
 /// Returns the first entry that one node stores and another node lacks.
-///
-/// The search cannot find entries in a log that is encoded, for example compressed. It may still find the second entry
-/// on such a node, left over in a variable. To avoid a false failure, a holder counts only if it holds the first entry
-/// too, which shows that its log is plain text.
 fn find_missing_entry<'a>(
     appends: &'a [RecordedCall],
     holders_by_entry: &[Vec<NodeId>; 2],
 ) -> Option<MissingEntry<'a>> {
     let [first_entry_holders, second_entry_holders] = holders_by_entry;
+
+    // Suppose that the nodes compress their logs, and the leader still has the latest entry in a variable. The search
+    // then finds the second entry on the leader only, although all logs are complete. To avoid this false failure,
+    // count only holders whose log is known to be plain text, because the search has found the older entry there.
+    let plain_text_nodes = first_entry_holders;
+
     for (append, holders) in appends.iter().zip(holders_by_entry) {
-        let Some(&holder) = holders.iter().find(|node| first_entry_holders.contains(node)) else { continue };
+        let Some(&holder) = holders.iter().find(|node| plain_text_nodes.contains(node)) else { continue };
         let Some(non_holder) = ALL_NODES.into_iter().find(|node| !holders.contains(node)) else { continue };
 
         let non_holder_has_second_entry = second_entry_holders.contains(&non_holder);
@@ -137,6 +144,7 @@ fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: 
     } else if trial.deliveries_since(since, non_holder, text).is_empty() {
         RULE_SEND_EACH_ENTRY
     } else if non_holder_has_second_entry {
+        // The missing entry is therefore the first. It has arrived, so the second has probably overwritten it.
         RULE_NO_OVERWRITE
     } else {
         RULE_FOLLOWER_STORES
@@ -149,7 +157,7 @@ fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: 
             evidence.push(delivery.evidence_line(""));
         }
     }
-    let search_line = |text, remark| EvidenceLine { at: trial.now(), text, remark, page_line: None };
+    let search_line = |finding, remark| EvidenceLine { at: trial.now(), text: finding, remark, page_line: None };
     evidence.push(search_line(format!("{holder} has \"{text}\""), ""));
     evidence.push(search_line(format!("{non_holder} does not have it"), "neither in memory nor in a file"));
 

@@ -4,19 +4,21 @@
 //! A check controls the nodes through a [`Trial`], which executes commands and records them as a replayable script:
 //!
 //! - `play 2 votes` replaces node_2 with a stub that grants its vote.
-//! - `see leader` asserts that there is a leader. An assertion in a script is called a *claim*.
+//! - `see leader` asserts that there is a leader, and `see 2: "ADD 1"` that node_2 receives that entry. An assertion in
+//!   a script is called a *claim*. The last argument of [`Trial::fail`] holds the claims to add to the script.
 //!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. The last
-//! argument of [`Trial::fail`] holds the claims to add to the end of the script. The methods named `…_with_problem`
-//! also report the first step of the protocol that is missing or broken.
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. For example,
+//! the stubs cannot answer *custom* calls, which differ from those in the course assignment. The methods named
+//! `…_with_problem` also report the first step of the protocol that is missing or broken.
 
 use raft_lab::types::NodeId;
 
 use super::problem::{RULE_BECOME_LEADER, RULE_ONE_FOLLOWER_SUFFICES};
 use super::result::{CheckError, CheckResult, evidence_lines, inconclusive};
 use super::startup::start_serving_nodes;
-use super::trial::{LEADER_WAIT_SECS, TEST_ENTRY, Trial};
-use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, unless_custom_vote_reply, wait_for_election};
+use super::timing::LEADER_WAIT_SECS;
+use super::trial::{TEST_ENTRY, Trial};
+use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, inconclusive_if_custom_voting, wait_for_election};
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::world::World;
 
@@ -31,7 +33,7 @@ const MAX_TIMER_COMMANDS: usize = 5;
 const MAX_APPENDS: usize = 3;
 const NO_STRING_SENT: &str = "the check needs a leader that sends strings";
 
-// The rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
+/// A requirement of the course assignment, and a hint for the student.
 const RULE_SEND_TO_ALL_FOLLOWERS: &str = "The leader sends each committed string to all running followers.
   A string may arrive while the heartbeats are being sent. Who gets it then, and who clears the pending entry?";
 
@@ -43,33 +45,45 @@ pub fn check_majority_election(world: &mut World) -> CheckResult {
         return trial.inconclusive_with_problem(&reason);
     }
 
-    // Let the node lose several elections. It votes for itself in each, and must not add up its votes across elections.
-    let mut abort = None;
+    let lost_elections = lose_elections(&mut trial)?;
+    let win = check_win_with_two_votes(trial);
+
+    // Report a failure first, then an abort. An abort has skipped some of the elections, so the check must not pass.
+    if let Err(CheckError::Fail(_)) = win {
+        return win;
+    }
+    match lost_elections {
+        LostElections::Aborted(error) => Err(error),
+        LostElections::Finished => win,
+    }
+}
+
+enum LostElections {
+    Finished,
+    /// The simulator has ended a wait for an election with this error, for example because the node prints too much.
+    /// The check tries its next step anyway, which may still find a failure.
+    Aborted(CheckError),
+}
+
+/// Lets the node lose several elections, and fails if it becomes the leader. It votes for itself in each election, and
+/// must not add up these votes.
+fn lose_elections(trial: &mut Trial) -> Result<LostElections, CheckError> {
     for _ in 0..ELECTIONS_TO_LOSE {
+        // Give the node time to count its votes.
         trial.sleep(1.5)?;
         if let Some(violation) = trial.world.history.check_minority_leader(STUDENT_NODE) {
             return trial.fail_with_violation(violation);
         }
 
-        // An error means that the run was aborted. Keep it for later, because the next step may still find a failure.
         let since = trial.now();
-        match wait_for_election(&mut trial, since) {
+        match wait_for_election(trial, since) {
             Ok(Some(_)) => {}
+            // The node starts no further election.
             Ok(None) => break,
-            Err(error) => {
-                abort = Some(error);
-                break;
-            }
+            Err(error) => return Ok(LostElections::Aborted(error)),
         }
     }
-
-    let result = check_win_with_two_votes(trial);
-    let has_failed = matches!(result, Err(CheckError::Fail(_)));
-    match abort {
-        // The abort has skipped some of the elections, so the check must not pass.
-        Some(error) if !has_failed => Err(error),
-        _ => result,
-    }
+    Ok(LostElections::Finished)
 }
 
 /// Lets node_2 grant its vote from now on, and checks that the node becomes the leader.
@@ -94,29 +108,33 @@ fn check_win_with_two_votes(mut trial: Trial) -> CheckResult {
     }
     let message = format!("node_2 would vote for node_1, which does not lead in {:.0} s", trial.now() - since);
     let failure = trial.fail_with_problem(RULE_BECOME_LEADER, message, evidence, "see leader");
-    unless_custom_vote_reply(&mut trial, failure)
+
+    // Test for custom voting only now, because the test sends a vote request, which must not appear in the failure.
+    inconclusive_if_custom_voting(&mut trial)?;
+    failure
 }
 
 /// Checks that the leader does not return True for an append if both followers reject the entry or are stopped.
 pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
-    let with_rejections = check_with_rejecting_followers(world);
-    let with_stops = check_with_stopped_followers(world);
+    let rejections = check_with_rejecting_followers(world);
+    let append_without_followers = check_with_stopped_followers(world);
 
     // Report a failure in either scenario, even if the other is inconclusive.
-    if let Err(failure @ CheckError::Fail(_)) = with_rejections {
-        return Err(failure);
+    if let Err(CheckError::Fail(failure)) = rejections {
+        return Err(CheckError::Fail(failure));
     }
-    if let Err(failure @ CheckError::Fail(_)) = with_stops {
-        return Err(failure);
+    if let Err(CheckError::Fail(failure)) = append_without_followers {
+        return Err(CheckError::Fail(failure));
     }
-
-    let rejections = with_rejections?;
-    let append_without_followers = with_stops?;
+    let rejections = rejections?;
+    let append_without_followers = append_without_followers?;
 
     if let Rejections::Respected = rejections {
         return Ok("an append is not confirmed if both followers refuse it or are stopped".to_string());
     }
-    // An exception does not show that the leader looks at the followers' answers.
+
+    // Only the second scenario is left to show that the leader looks at the followers' answers. It does not show that
+    // if the append has merely raised an exception.
     if let Some(exception) = append_without_followers.exception_summary() {
         return inconclusive(format!("without followers, leader_receive_log() raises {exception}"));
     }
@@ -144,14 +162,17 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, Check
 
     if let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) {
         trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
-        // If the student's own `heartbeat()` never returns False, the leader need not handle a rejection.
-        let may_ignore_rejections = trial.has_sent(TEST_ENTRY) && !trial.probe_heartbeat_rejection(STUDENT_NODE)?;
-        if may_ignore_rejections {
-            return Ok(Rejections::Untested);
+        if trial.has_sent(TEST_ENTRY) {
+            // If the student's own `heartbeat()` never returns False, the leader need not handle a rejection.
+            let can_reject = trial.probe_heartbeat_rejection(STUDENT_NODE)?;
+            if !can_reject {
+                return Ok(Rejections::Untested);
+            }
         }
         return trial.fail_with_violation(violation);
     }
 
+    // True without a violation proves nothing either way. For example, a call with the entry may still be pending.
     if client_call.returned_truthy() || client_call.exception_location.is_some() {
         return Ok(Rejections::Untested);
     }
@@ -168,8 +189,10 @@ fn check_with_stopped_followers(world: &mut World) -> Result<RecordedCall, Check
     let first_call = append_and_expect_no_ack(&mut trial, TEST_ENTRY)?;
 
     // Append once more after the leader has had time to detect that its heartbeats fail.
-    trial.wait_for_replication()?;
-    if first_call.ended_at.is_some() && trial.leaders() == [STUDENT_NODE] {
+    trial.sleep_for_two_heartbeats()?;
+    let is_first_call_over = first_call.ended_at.is_some();
+    let is_still_leader = trial.leaders() == [STUDENT_NODE];
+    if is_first_call_over && is_still_leader {
         append_and_expect_no_ack(&mut trial, "ADD 1")?;
     }
     Ok(first_call)
@@ -190,8 +213,10 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     trial.wait_between_heartbeats()?;
 
     trial.execute("crash 3")?;
-    trial.wait_for_replication()?;
+    trial.sleep_for_two_heartbeats()?;
     trial.wait_between_heartbeats()?;
+
+    // The leader may have exited, for example because its call to node_3 has raised an exception.
     if trial.exited_node().is_some() {
         let message = "node_3 is stopped, and node_1 does not stay the leader";
         return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, Vec::new(), "see leader");
@@ -200,13 +225,14 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     let client_call = trial.append_with_retries(STUDENT_NODE, TEST_ENTRY)?;
     if !client_call.returned_truthy() {
         let mut evidence = evidence_lines(trial.calls_since(0.0, |call| call.contains_text(TEST_ENTRY)), "");
+        // The evidence is the reply, so show the time of the reply.
         let mut reply_line = client_call.evidence_line("two of three nodes run: this must be True");
         reply_line.at = client_call.ended_at.unwrap_or(client_call.at);
         evidence.push(reply_line);
 
         let message = "node_3 is stopped, and the client does not get True";
-        let claim = "see client: append \"SET 5\" ok";
-        return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, claim);
+        let claim = format!("see client: append \"{TEST_ENTRY}\" ok");
+        return trial.fail_with_problem(RULE_ONE_FOLLOWER_SUFFICES, message, evidence, &claim);
     }
 
     let is_sent = trial.wait_until(trial.replication_secs(), |trial| trial.has_sent(TEST_ENTRY))?;
@@ -221,8 +247,8 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
 #[derive(Clone, Copy)]
 enum RoundPhase {
     BeforeFirstHeartbeat,
-    BetweenHeartbeats,
-    AfterSecondHeartbeat,
+    FirstHeartbeatSent,
+    SecondHeartbeatSent,
 }
 
 /// Appends an entry in each [`RoundPhase`]. If the leader returns True, checks that both followers receive the entry.
@@ -230,13 +256,13 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     let appends = [
         (RoundPhase::BeforeFirstHeartbeat, "ADD 1"),
-        (RoundPhase::BetweenHeartbeats, "ADD 2"),
-        (RoundPhase::AfterSecondHeartbeat, "ADD 3"),
+        (RoundPhase::FirstHeartbeatSent, "ADD 2"),
+        (RoundPhase::SecondHeartbeatSent, "ADD 3"),
     ];
 
     for (phase, text) in appends {
-        trial.wait_for_replication()?;
-        expect_still_leader(&trial)?;
+        trial.sleep_for_two_heartbeats()?;
+        inconclusive_unless_leader(&trial)?;
 
         let since = trial.now();
         advance_to_phase(&mut trial, phase)?;
@@ -246,15 +272,15 @@ pub fn check_append_during_heartbeats(world: &mut World) -> CheckResult {
         }
     }
 
-    // A leader may refuse strings during a round, but must take them at other times.
+    // A leader may refuse strings during a round. If it has sent none of the three, offer one between two rounds. If it
+    // ignores that one too, the `?` makes the check inconclusive.
     if !appends.iter().any(|(_, text)| trial.has_sent(text)) {
         append_until_sent(&mut trial)?;
     }
     Ok("if an append arrives midway through a heartbeat round and is confirmed, both followers have it".to_string())
 }
 
-/// Makes the check inconclusive if the node is no longer the leader.
-fn expect_still_leader(trial: &Trial) -> Result<(), CheckError> {
+fn inconclusive_unless_leader(trial: &Trial) -> Result<(), CheckError> {
     let Some(leader_poll) = trial.latest_leader_poll(STUDENT_NODE) else {
         return trial.inconclusive_with_problem("node_1 no longer answers is_leader()");
     };
@@ -276,10 +302,10 @@ fn advance_to_phase(trial: &mut Trial, phase: RoundPhase) -> Result<(), CheckErr
             let secs_until_round = last_heartbeat_at + interval - trial.now();
             trial.sleep((secs_until_round - SECS_BEFORE_ROUND).max(0.0))?;
         }
-        RoundPhase::BetweenHeartbeats => {
+        RoundPhase::FirstHeartbeatSent => {
             run_until_heartbeat_in_flight(trial)?;
         }
-        RoundPhase::AfterSecondHeartbeat => {
+        RoundPhase::SecondHeartbeatSent => {
             // Deliver the first heartbeat and its reply. A leader that calls its followers sequentially sends the
             // second heartbeat only then.
             let follower = run_until_heartbeat_in_flight(trial)?;
@@ -334,7 +360,9 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     })?;
     if !is_working_leader {
         let result = trial.inconclusive_with_problem("the check needs a leader that sends heartbeats");
-        return unless_custom_vote_reply(&mut trial, result);
+        // If the node is not elected because of custom voting, report that reason instead.
+        inconclusive_if_custom_voting(&mut trial)?;
+        return result;
     }
 
     // The stubs only answer True or False, which may not be what a custom heartbeat expects.
@@ -345,9 +373,10 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     Ok(trial)
 }
 
-/// Appends [`TEST_ENTRY`]. Retries if the leader neither sends it nor returns True, because the assignment allows a
-/// temporary False. A leader that ignores each entry makes the check inconclusive: it never returns a wrong True, but
-/// only because it never returns True.
+/// Appends [`TEST_ENTRY`] until the leader sends it to a follower or returns True. It may take several attempts,
+/// because the assignment allows a temporary False.
+///
+/// If all attempts are ignored, the check is inconclusive. Otherwise a leader that always returns False would pass.
 fn append_until_sent(trial: &mut Trial) -> Result<RecordedCall, CheckError> {
     for _ in 0..MAX_APPENDS {
         trial.wait_between_heartbeats()?;

@@ -4,7 +4,8 @@
 //! [`NodeState::Serving`] means less: only that the node's port is open.
 //!
 //! A check controls the nodes through a [`Trial`]. A failure includes a script that reproduces it. In a script, `lab 3`
-//! starts three nodes, and `see leader` asserts that there is a leader.
+//! starts three nodes, and `see leader` asserts that there is a leader. That assertion ends the script for nodes that
+//! do not serve, because a node cannot count as the leader until it answers `is_leader()`.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +17,7 @@ use super::directory::why_unreadable;
 use super::problem::Problem;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
 use super::trial::Trial;
-use crate::exam::student::history::{Caller, NodeState};
+use crate::exam::student::history::{Caller, NodeState, RecordedCall};
 use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
 use crate::exam::student::world::World;
 
@@ -38,21 +39,23 @@ pub fn check_nodes_start(world: &mut World) -> CheckResult {
     }
     // The path is a directory only if `submissions.rs` found no Python file in the student's directory.
     if world.file.is_dir() {
-        return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), Vec::new());
+        let no_script = Vec::new();
+        return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), no_script);
     }
 
-    let diagnosis = diagnose_startup(world, None);
+    let source_diagnosis = diagnose_startup(world, None);
     let result = Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial));
 
-    // Prefer the diagnosis to an inconclusive result. For example, a program for a different assignment may use a
-    // feature that the simulator does not support. The diagnosis then names the real problem.
-    if let Err(CheckError::Inconclusive(..)) = result
-        && let Some(diagnosis) = diagnosis
-    {
-        return fail(RULE_SERVE_ON_PORT, diagnosis, Vec::new(), vec!["lab 3".to_string()]);
+    match (result, source_diagnosis) {
+        (Ok(()), _) => Ok("each node answers is_leader()".to_string()),
+        // Prefer the diagnosis to an inconclusive result. For example, a program for a different assignment may use a
+        // feature that the simulator does not support. The diagnosis then names the real problem.
+        (Err(CheckError::Inconclusive(..)), Some(diagnosis)) => {
+            let script = vec!["lab 3".to_string()];
+            fail(RULE_SERVE_ON_PORT, diagnosis, Vec::new(), script)
+        }
+        (Err(error), _) => Err(error),
     }
-    result?;
-    Ok("each node answers is_leader()".to_string())
 }
 
 /// Starts three nodes and executes `setup_commands`, such as `crash 3`. Then waits until all running nodes answer
@@ -89,42 +92,48 @@ fn unresponsive_node(trial: &Trial) -> Option<NodeId> {
 /// connection, answer the call.
 fn explain_why_not_serving(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
     let accepts_connections = trial.world.node_or_default(node).has_accepted_connection;
-    let history = &trial.world.history;
-    let last_call = history.calls.iter().rfind(|call| call.to == node && call.from == Caller::Examiner);
 
-    let (rule, symptom) = match history.nodes.get(&node) {
-        None | Some(NodeState::Stopped) => (RULE_SERVE_ON_PORT, "exits unexpectedly"),
+    match trial.world.history.nodes.get(&node) {
+        None | Some(NodeState::Stopped) => fail_with_symptom(trial, node, RULE_SERVE_ON_PORT, "exits unexpectedly"),
         Some(NodeState::Starting) => {
             if let Some(port) = trial.world.any_tcp_port(node) {
                 return inconclusive(format!("{node} listens on port {port}; the assignment requires 1234"));
             }
-            (RULE_SERVE_ON_PORT, "does not answer is_leader(): port 1234 is not open")
+            fail_with_symptom(trial, node, RULE_SERVE_ON_PORT, "does not answer is_leader(): port 1234 is not open")
         }
-        Some(_) if !accepts_connections => {
-            (RULE_ACCEPT_CONNECTIONS, "does not answer is_leader(): port 1234 is open, but accepts no connection")
-        }
-        Some(_) => {
+        Some(NodeState::Serving(_) | NodeState::LocalhostOnly | NodeState::Stub(_)) => {
+            if !accepts_connections {
+                let symptom = "does not answer is_leader(): port 1234 is open, but accepts no connection";
+                return fail_with_symptom(trial, node, RULE_ACCEPT_CONNECTIONS, symptom);
+            }
             // The call may have reached the node, and raised an exception there.
-            if let Some(problem) = last_call.and_then(Problem::of_call) {
+            if let Some(problem) = last_exam_call(trial, node).and_then(Problem::of_call) {
                 let message = with_diagnosis(problem.text, trial.world, None);
                 return trial.fail(problem.rule, message, problem.evidence, "see leader");
             }
-            (RULE_SERVE_ON_PORT, "does not answer is_leader()")
+            fail_with_symptom(trial, node, RULE_SERVE_ON_PORT, "does not answer is_leader()")
         }
-    };
+    }
+}
 
-    // If the node has printed an exception, leave the evidence to `Trial::fail`, which shows exceptions.
+fn last_exam_call<'a>(trial: &'a Trial, node: NodeId) -> Option<&'a RecordedCall> {
+    trial.world.history.calls.iter().rfind(|call| call.to == node && call.from == Caller::Examiner)
+}
+
+/// Fails with the message "`node` `symptom`", followed by a diagnosis if there is one.
+fn fail_with_symptom(trial: &mut Trial, node: NodeId, rule: &'static str, symptom: &str) -> Result<(), CheckError> {
     let exception = trial.find_last_exception(|source| source == node).map(|last| plain(&last.exception.text));
+    let message = with_diagnosis(format!("{node} {symptom}"), trial.world, exception.as_deref());
+
+    // `Trial::fail` adds the last exception to the evidence. Without one, show the last call instead.
     let mut evidence = Vec::new();
     if exception.is_none() {
-        evidence.extend(last_call.map(|call| call.evidence_line("")));
+        evidence.extend(last_exam_call(trial, node).map(|call| call.evidence_line("")));
         // If the node has exited, its last output line may explain why.
         if trial.exited_node().is_some() {
             evidence.extend(trial.last_printed_line(node));
         }
     }
-
-    let message = with_diagnosis(format!("{node} {symptom}"), trial.world, exception.as_deref());
     trial.fail(rule, message, evidence, "see leader")
 }
 
@@ -148,7 +157,7 @@ fn diagnose_startup(world: &World, exception: Option<&str>) -> Option<String> {
         Some("the file is a notebook. Export it as a Python script".to_string())
     } else if syntax_errors.iter().any(|error| exception.starts_with(error)) {
         Some(format!("Python {} cannot read the file", world.python.version))
-    } else if let Some(name) = missing_file(exception).filter(|name| world.file.with_file_name(name).exists()) {
+    } else if let Some(name) = needed_neighbour_file(world, exception) {
         Some(format!("the assignment allows only one file, but the node needs {name}"))
     } else if exception.starts_with("ModuleNotFoundError") {
         Some(STDLIB_ONLY_HINT.to_string())
@@ -161,8 +170,10 @@ fn diagnose_startup(world: &World, exception: Option<&str>) -> Option<String> {
     }
 }
 
-/// Extracts `name` from `FileNotFoundError (line 3): [Errno 2] No such file or directory: 'dir/name'`.
-fn missing_file(exception: &str) -> Option<String> {
+/// Returns the name of a file that the node has not found, although it lies next to the student's file. The exception
+/// looks like `FileNotFoundError (line 3): [Errno 2] No such file or directory: 'dir/name'`.
+fn needed_neighbour_file<'a>(world: &World, exception: &'a str) -> Option<&'a str> {
     let path = exception.strip_prefix("FileNotFoundError")?.split('\'').nth(1)?;
-    Some(Path::new(path).file_name()?.to_str()?.to_string())
+    let name = Path::new(path).file_name()?.to_str()?;
+    if world.file.with_file_name(name).exists() { Some(name) } else { None }
 }

@@ -1,13 +1,14 @@
-//! Shrinks the story that reproduces a failed check, and replays the story to build the HTML page for `--save`.
+//! A failed check of the autograder has recorded all its steps, but a student should see only those that matter. This
+//! file shrinks that record, and replays it to build the HTML page for `--save`.
 //!
-//! A *story* is a script of commands such as `crash 1`. A *claim* is an assertion in a story, and starts with `see` or
-//! `never`. For example:
+//! The record is a *story*, a script of commands such as `crash 1`. A *claim* is an assertion in a story, and starts
+//! with `see` or `never`. For example:
 //!
 //! ```text
 //! lab 3           starts three nodes
 //! run 8s          lets time pass
 //! see leader 1    a claim that holds
-//! crash 1
+//! crash 1         the command whose effect the final claim tests
 //! run 30s
 //! see leader      the final claim, which fails
 //! ```
@@ -26,21 +27,23 @@ use crate::exam::student::world::player::StudentPlayer;
 use crate::terminal::json::{Json, members};
 
 /// Removes lines that the story does not need to reproduce the failure. Works backwards from the last line, and stops
-/// at `deadline`. A story that ends with a comment is left unchanged, because a replay cannot detect its failure.
+/// at `deadline`.
 pub fn shrink(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: Instant) {
+    // The check `output` describes its failure in a final `#` comment, not in a claim. A replay cannot detect such a
+    // failure, so it cannot tell which lines are needed.
     let Some(last_line) = failure.story.last() else { return };
     if last_line.starts_with('#') {
         return;
     }
 
-    // The lines from `end` on are kept. So is line 0, which starts the nodes.
-    let mut end = start_of_final_test(&failure.story);
-    while end > 1 && Instant::now() < deadline {
-        if let Some(lines) = find_needless_lines(player, failure, end) {
-            end = lines.start;
+    // Line 0 starts the nodes, and always stays.
+    let mut kept_from = start_of_required_ending(&failure.story);
+    while kept_from > 1 && Instant::now() < deadline {
+        if let Some(lines) = find_needless_lines(player, failure, kept_from) {
+            kept_from = lines.start;
             failure.story.drain(lines);
         } else {
-            end -= 1;
+            kept_from -= 1;
         }
     }
 
@@ -48,32 +51,37 @@ pub fn shrink(player: &mut StudentPlayer, failure: &mut CheckFailure, deadline: 
     failure.story.dedup_by(|line, previous| line == previous && is_claim(line));
 }
 
-/// A final claim tests the effect of the last command, so that command and the lines after it must stay. Returns the
-/// index of the command, or the story's length if there is no such test. `run` does not count: it only lets time pass.
-fn start_of_final_test(story: &[String]) -> usize {
-    if !story.last().is_some_and(|line| is_claim(line)) {
-        return story.len();
-    }
+/// Returns the index from which all lines must stay. A final claim tests the effect of the last command other than
+/// `run`. In the example at the top, that is `crash 1`. Without such a claim and command, no ending is required.
+fn start_of_required_ending(story: &[String]) -> usize {
+    let ends_with_claim = story.last().is_some_and(|line| is_claim(line));
     let last_command = story.iter().rposition(|line| !is_claim(line) && !line.starts_with("run "));
-    last_command.unwrap_or(story.len())
+    match last_command {
+        Some(index) if ends_with_claim => index,
+        _ => story.len(),
+    }
 }
 
-/// Returns lines directly before index `end` that the failure does not need. First tries all lines back to the previous
-/// claim, and then a single line. Claims are kept.
-fn find_needless_lines(player: &mut StudentPlayer, failure: &CheckFailure, end: usize) -> Option<Range<usize>> {
-    let start = match failure.story[..end].iter().rposition(|line| is_claim(line)) {
-        Some(previous_claim) => previous_claim + 1,
-        None => 1,
+/// Returns lines directly before index `kept_from` that the failure does not need. Claims always stay.
+fn find_needless_lines(player: &mut StudentPlayer, failure: &CheckFailure, kept_from: usize) -> Option<Range<usize>> {
+    // First try all commands back to the previous claim, or back to line 1.
+    let commands = match failure.story[..kept_from].iter().rposition(|line| is_claim(line)) {
+        Some(previous_claim) => previous_claim + 1..kept_from,
+        None => 1..kept_from,
     };
-    let line_count = end - start;
-
-    if line_count > 0 && can_remove(player, failure, start..end) {
-        Some(start..end)
-    } else if line_count > 1 && can_remove(player, failure, end - 1..end) {
-        Some(end - 1..end)
-    } else {
-        None
+    if commands.is_empty() {
+        return None;
     }
+    if can_remove(player, failure, commands.clone()) {
+        return Some(commands);
+    }
+
+    // Then try only the last of them, unless that is the same attempt again.
+    let last_command = kept_from - 1..kept_from;
+    if last_command != commands && can_remove(player, failure, last_command.clone()) {
+        return Some(last_command);
+    }
+    None
 }
 
 fn can_remove(player: &mut StudentPlayer, failure: &CheckFailure, lines: Range<usize>) -> bool {
@@ -107,16 +115,17 @@ fn reproduces(player: &mut StudentPlayer, story: &[String], failure: &CheckFailu
         }
     }
 
-    let is_same = |violation: &Violation| violation.rule == failure.rule && violation.message == failure.message;
-    match &player.results.failed_claims[..] {
-        [] => player.results.violations().iter().any(|reported| is_same(&reported.violation)),
-        // A step is a line number, starting at 1.
-        [claim] => claim.step == story.len(),
-        _ => false,
+    let failed_claims = &player.results.failed_claims;
+    if failed_claims.is_empty() {
+        let is_same = |violation: &Violation| violation.rule == failure.rule && violation.message == failure.message;
+        return player.results.violations().iter().any(|reported| is_same(&reported.violation));
     }
+
+    // A step is a line number, starting at 1.
+    failed_claims.len() == 1 && failed_claims[0].step == story.len()
 }
 
-/// Replays the story. Returns the data for the HTML page: the events of the replay, and the violations to highlight.
+/// Replays the story. Returns a JSON object for the HTML page: the replay's events, and the violations to highlight.
 pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Json {
     player.run_story(&failure.story.join("\n"));
     let lines: Vec<Json> = player.results.trace.iter().filter_map(|(_, line)| line.to_json()).collect();
@@ -133,13 +142,15 @@ pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Js
 
 /// Presents the failure as a violation that points to `claim`, the story's last line.
 fn failed_claim_json(page_writer: &PageWriter, failure: &CheckFailure, claim: &str) -> Json {
-    // The page has a column (`lane`) for each node, and uses `NodeId(0)` for the lines of the story itself.
+    // The page finds the line to highlight by its column (`lane`), time and text. Each node has a column, and
+    // `NodeId(0)` stands for the story itself.
     let at = page_writer.last_line_time.as_secs_f64();
     let claim_line = LineRef { lane: NodeId(0), at, text: format!("story {claim}") };
+    let link_to_claim = EvidenceLine { at, text: String::new(), remark: "", page_line: Some(claim_line) };
 
     page_writer.violation_json(&Violation {
         rule: failure.rule,
         message: failure.explanation().to_line(),
-        evidence: vec![EvidenceLine { at, text: String::new(), remark: "", page_line: Some(claim_line) }],
+        evidence: vec![link_to_claim],
     })
 }

@@ -7,11 +7,11 @@
 //! - `play 2 votes` replaces node_2 with a stub that grants its vote. With `play 2 refuses`, the stub denies it.
 //! - `see …` asserts that something happens, and `never …` that it does not. Such an assertion is called a *claim*.
 //!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. The last
-//! argument of [`Trial::fail`] holds the claims to add to the end of the story. The methods named `…_with_problem` also
-//! report the first step of the protocol that is missing or broken.
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. For example,
+//! the stubs cannot imitate *custom* voting, which differs from the assignment's `request_vote(TERM, CANDIDATE)`.
 //!
-//! A parameter named `situation` starts the failure message. It is empty, or a clause such as "node_1 is back, and ".
+//! The last argument of [`Trial::fail`] holds the claims to add to the end of the story. The methods named
+//! `…_with_problem` also report the first step of the protocol that is missing or broken.
 
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_ONE_VOTER_SUFFICES, RULE_S
 use super::result::{CheckError, CheckResult, evidence_lines};
 use super::startup::{start_serving_nodes, wait_until_serving};
 use super::trial::Trial;
-use super::votes::unless_custom_vote_reply;
+use super::votes::inconclusive_if_custom_voting;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::{EvidenceLine, RULE_REPLICATE};
@@ -39,6 +39,8 @@ const STABLE_LEADER_SECS: f64 = 10.0;
 const MAX_CANDIDATE_STEPS: usize = 10;
 /// The number of heartbeats that a leader must send after its election to count as still working.
 const MIN_HEARTBEATS: usize = 3;
+/// A parameter named `situation` is a clause that starts the failure message, such as "node_1 is back, and ".
+const NO_SITUATION: &str = "";
 
 // Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_ELECT: &str = "Three nodes elect one leader. A node that gets no heartbeat for 6 to 10 s starts an election.
@@ -59,14 +61,14 @@ const RULE_NO_LEADER_WHEN_ALONE: &str = "One of three is not a majority.
 /// Checks that the nodes elect one leader, and that two entries reach both followers.
 pub fn check_typical_run(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &[])?;
-    let leader = expect_leader(&mut trial, RULE_ELECT, "")?;
+    let leader = expect_leader(&mut trial, RULE_ELECT, NO_SITUATION)?;
     let elapsed = trial.now();
 
     trial.sleep(1.0)?;
-    expect_append(&mut trial, leader, "SET 5", "", RULE_REPLICATE)?;
+    expect_append(&mut trial, leader, "SET 5", RULE_REPLICATE, NO_SITUATION)?;
     trial.sleep(5.0)?;
-    expect_append(&mut trial, leader, "ADD 1", "", RULE_REPLICATE)?;
-    expect_leader(&mut trial, RULE_ONE_LEADER, "")?;
+    expect_append(&mut trial, leader, "ADD 1", RULE_REPLICATE, NO_SITUATION)?;
+    expect_leader(&mut trial, RULE_ONE_LEADER, NO_SITUATION)?;
 
     let remarks = format_remarks(&trial);
     Ok(format!("{leader} is elected after {elapsed:.1} s{remarks}; \"SET 5\" and \"ADD 1\" reach both followers"))
@@ -105,16 +107,16 @@ fn format_remarks(trial: &Trial) -> String {
 pub fn check_follower_crash(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     let follower = trial.other_nodes(leader)[0];
-    trial.wait_for_replication()?;
+    trial.sleep_for_two_heartbeats()?;
     trial.wait_between_heartbeats()?;
-    expect_same_leader(&mut trial, leader, "")?;
+    expect_same_leader(&mut trial, leader, NO_SITUATION)?;
 
     trial.execute(&format!("crash {}", follower.0))?;
     trial.sleep(8.0)?;
     let situation = format!("{follower}, a follower, is stopped, and ");
-    expect_append(&mut trial, leader, "ADD 2", &situation, RULE_REPLICATE)?;
+    expect_append(&mut trial, leader, "ADD 2", RULE_REPLICATE, &situation)?;
     trial.sleep(5.0)?;
-    expect_append(&mut trial, leader, "ADD 3", &situation, RULE_REPLICATE)?;
+    expect_append(&mut trial, leader, "ADD 3", RULE_REPLICATE, &situation)?;
 
     expect_rejoin(&mut trial, follower)?;
     Ok(format!("{leader} continues without {follower}, which rejoins after its restart"))
@@ -123,9 +125,9 @@ pub fn check_follower_crash(world: &mut World) -> CheckResult {
 /// Checks that another node takes over from a stopped leader, and that the old leader rejoins.
 pub fn check_leader_crash(world: &mut World) -> CheckResult {
     let (mut trial, old_leader) = start_with_leader(world, &[])?;
-    trial.wait_for_replication()?;
+    trial.sleep_for_two_heartbeats()?;
     trial.wait_between_heartbeats()?;
-    expect_same_leader(&mut trial, old_leader, "")?;
+    expect_same_leader(&mut trial, old_leader, NO_SITUATION)?;
 
     trial.execute(&format!("crash {}", old_leader.0))?;
     let crashed_at = trial.now();
@@ -134,7 +136,7 @@ pub fn check_leader_crash(world: &mut World) -> CheckResult {
     let elapsed = trial.now() - crashed_at;
 
     trial.sleep(1.0)?;
-    expect_append(&mut trial, new_leader, "SET 7", &situation, RULE_REPLICATE)?;
+    expect_append(&mut trial, new_leader, "SET 7", RULE_REPLICATE, &situation)?;
 
     let final_leader = expect_rejoin(&mut trial, old_leader)?;
     let role = if final_leader == old_leader { "the leader" } else { "a follower" };
@@ -144,13 +146,13 @@ pub fn check_leader_crash(world: &mut World) -> CheckResult {
 /// Restarts a stopped node. Then checks that there is exactly one leader, and that an entry reaches all followers.
 /// Returns the leader.
 fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<NodeId, CheckError> {
-    trial.wait_for_replication()?;
+    trial.sleep_for_two_heartbeats()?;
     trial.execute(&format!("restart {}", node.0))?;
     let situation = format!("{node} is back, and ");
     wait_until_serving(trial).map_err(|error| error.into_inconclusive(&situation))?;
 
     let leader = expect_leader(trial, RULE_ONE_LEADER, &situation)?;
-    expect_append(trial, leader, "ADD 4", &situation, RULE_REJOIN)?;
+    expect_append(trial, leader, "ADD 4", RULE_REJOIN, &situation)?;
     Ok(leader)
 }
 
@@ -161,11 +163,12 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
     for node in [NodeId(1), NodeId(3)] {
         run_until_candidate(&mut trial, node)?;
     }
-    let term = expect_same_term(&trial)?;
+    let term = common_first_term(&trial)?;
 
     let (leader, stable_since) = expect_stable_leader(&mut trial)?;
 
-    // The elections also stop if the other node's timer is dead, so require a heartbeat that keeps it from firing.
+    // The elections should have stopped because the leader's heartbeats reset the other node's timer. They also stop if
+    // that timer is broken, so require a heartbeat. Allow as much time for it as for an election.
     let is_leader_heartbeat = |call: &RecordedCall| call.is_heartbeat() && call.calling_node() == Some(leader);
     let sends_heartbeat =
         trial.wait_during_election(|trial| !trial.calls_since(stable_since, is_leader_heartbeat).is_empty())?;
@@ -173,7 +176,7 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
         return trial.inconclusive_with_problem(&format!("the elections stop, but {leader} then sends no heartbeat"));
     }
 
-    let last_request = trial.vote_requests_from(leader).pop();
+    let last_request = trial.vote_requests_from(leader).last().copied();
     let winning_term = last_request.and_then(term_text).unwrap_or_else(|| term.clone());
     Ok(format!("two nodes are candidates in term {term}; {leader} wins term {winning_term}"))
 }
@@ -193,8 +196,8 @@ fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError
 }
 
 /// Returns the term of the first election of node_1 and node_3. If they differ, the check is inconclusive.
-fn expect_same_term(trial: &Trial) -> Result<String, CheckError> {
-    let first_term = |node| term_text(trial.vote_requests_from(node).first()?);
+fn common_first_term(trial: &Trial) -> Result<String, CheckError> {
+    let first_term = |node| trial.vote_requests_from(node).first().copied().and_then(term_text);
     let (Some(term), Some(other_term)) = (first_term(NodeId(1)), first_term(NodeId(3))) else {
         return trial.inconclusive_with_problem("cannot make two nodes start an election at the same time");
     };
@@ -216,24 +219,30 @@ fn term_text(vote_request: &RecordedCall) -> Option<String> {
 fn expect_stable_leader(trial: &mut Trial) -> Result<(NodeId, f64), CheckError> {
     let started_at = trial.now();
     let mut stable_since = started_at;
-    let mut previous_leaders = Vec::new();
+    let mut previous_leader = None;
 
-    while trial.now() - stable_since < STABLE_LEADER_SECS {
+    loop {
         let leaders = trial.leaders();
-        let has_same_leader = leaders.len() == 1 && leaders == previous_leaders;
+        let sole_leader = if leaders.len() == 1 { Some(leaders[0]) } else { None };
+        let has_same_leader = sole_leader.is_some() && sole_leader == previous_leader;
         let has_recent_election = !trial.calls_since(trial.now() - 1.0, RecordedCall::is_vote_request).is_empty();
         if !has_same_leader || has_recent_election {
             stable_since = trial.now();
         }
-        previous_leaders = leaders;
+        previous_leader = sole_leader;
 
         let elapsed = trial.now() - started_at;
         if elapsed > SPLIT_VOTE_WAIT_FACTOR * trial.leader_wait_secs() {
             return fail_for_unresolved_split_vote(trial, elapsed);
         }
+
         trial.sleep(0.2)?;
+        if let Some(leader) = sole_leader
+            && trial.now() - stable_since >= STABLE_LEADER_SECS
+        {
+            return Ok((leader, stable_since));
+        }
     }
-    Ok((previous_leaders[0], stable_since))
 }
 
 fn fail_for_unresolved_split_vote<T>(trial: &mut Trial, elapsed: f64) -> Result<T, CheckError> {
@@ -244,13 +253,16 @@ fn fail_for_unresolved_split_vote<T>(trial: &mut Trial, elapsed: f64) -> Result<
     };
     let message = format!("two nodes start an election at the same time, and after {elapsed:.0} s {state}");
     let failure = trial.fail_with_problem(rule, message, election_evidence(trial), &claim);
-    unless_custom_vote_reply(trial, failure)
+
+    // Test for custom voting only now, because the test sends a vote request, which must not appear in the failure.
+    inconclusive_if_custom_voting(trial)?;
+    failure
 }
 
 /// Checks that a node keeps working after calls to stopped nodes.
 ///
-/// The election is tested with each peer as the voter. In whichever order the candidate calls them, one of the two
-/// elections needs a vote request after a failed call.
+/// A candidate that calls node_2 first, and finds it stopped, must still ask node_3. Another student's candidate may
+/// call node_3 first. The election is therefore tested twice, once with each of them stopped.
 pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
     expect_election_with_one_voter(world, NodeId(2))?;
     expect_heartbeats_with_one_follower(world)?;
@@ -262,13 +274,13 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
 fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<(), CheckError> {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     trial.wait_during_election(has_called_stopped_node)?;
-    let first_contact_at = expect_call_to_stopped_node(&trial)?;
+    let first_contact_at = first_call_to_stopped_node(&trial)?;
     trial.sleep(3.0)?;
 
     trial.execute(&format!("play {} votes", voter.0))?;
     let is_sole_leader = |trial: &Trial| trial.leaders() == [NodeId(1)];
     let was_elected = trial.wait_during_election(is_sole_leader)?;
-    trial.wait_for_replication()?;
+    trial.sleep_for_two_heartbeats()?;
     if was_elected && is_sole_leader(&trial) {
         return Ok(());
     }
@@ -284,7 +296,10 @@ fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<()
         format!("{situation}, which does not lead in {:.0} s", trial.leader_wait_secs())
     };
     let failure = trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
-    unless_custom_vote_reply(&mut trial, failure)
+
+    // Test for custom voting only now, because the test sends a vote request, which must not appear in the failure.
+    inconclusive_if_custom_voting(&mut trial)?;
+    failure
 }
 
 /// Stops node_3. Checks that the leader keeps sending heartbeats to the remaining follower.
@@ -292,7 +307,7 @@ fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckErr
     let (mut trial, _) = start_with_leader(world, &["crash 3"])?;
 
     // Require several heartbeats, because a faulty leader may send one to the running follower before the call to the
-    // stopped node kills its thread.
+    // stopped node kills its thread. Allow as much time for them as for an election.
     let keeps_sending = trial.wait_during_election(|trial| heartbeats_since_last_election(trial) >= MIN_HEARTBEATS)?;
     if keeps_sending {
         return Ok(());
@@ -332,7 +347,8 @@ pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
         return trial.fail(RULE_NO_LEADER_WHEN_ALONE, message, Vec::new(), "never 1: leads");
     }
 
-    expect_call_to_stopped_node(&trial)?;
+    // A node that has never tried to start an election proves nothing, so the `?` makes the check inconclusive.
+    first_call_to_stopped_node(&trial)?;
     Ok("a node does not become leader while both others are stopped".to_string())
 }
 
@@ -342,7 +358,7 @@ fn has_called_stopped_node(trial: &Trial) -> bool {
 }
 
 /// Returns the time of the first call to a stopped node. Without such a call, the check is inconclusive.
-fn expect_call_to_stopped_node(trial: &Trial) -> Result<f64, CheckError> {
+fn first_call_to_stopped_node(trial: &Trial) -> Result<f64, CheckError> {
     let Some(&first_call_at) = trial.world.history.failed_lookup_times.first() else {
         let reason = format!("it calls no stopped node in {:.0} s", trial.leader_wait_secs());
         return trial.inconclusive_with_problem(&reason);
@@ -383,40 +399,67 @@ fn expect_same_leader(trial: &mut Trial, leader: NodeId, situation: &str) -> Res
     trial.record_claim(&format!("see leader {}", leader.0))
 }
 
-/// Appends `text`. Checks that the leader returns True, and that every running follower receives the entry. If a
-/// follower does not, the failure cites `rule`.
+/// Appends `text`. Checks that the leader returns True, and that every running follower accepts the entry. If a
+/// follower does not, the failure cites `delivery_rule`.
 fn expect_append(
     trial: &mut Trial,
     leader: NodeId,
     text: &str,
+    delivery_rule: &'static str,
     situation: &str,
-    rule: &'static str,
 ) -> Result<(), CheckError> {
     trial.wait_between_heartbeats()?;
     expect_same_leader(trial, leader, situation)?;
 
-    // The leader must confirm the entry.
     let since = trial.now();
-    let followers = trial.other_nodes(leader);
     let client_call = trial.append_with_retries(leader, text)?;
-    let ok_claim = format!("see client: append \"{text}\" ok");
-    if !client_call.returned_truthy() {
-        let mut evidence = evidence_lines(trial.calls_since(since, |call| call.contains_text(text)), "");
-        evidence.push(client_call.evidence_line("its last answer"));
-        let message = format!("{situation}the client does not get True for \"{text}\"");
-        let result_rule = if followers.len() == 1 { RULE_ONE_FOLLOWER_SUFFICES } else { RULE_APPEND_RESULT };
-        return trial.fail_with_problem(result_rule, message, evidence, &ok_claim);
+    let append = Append { text, since, client_call, followers: trial.other_nodes(leader) };
+
+    expect_confirmation(trial, &append, situation)?;
+    expect_delivery(trial, &append, delivery_rule, situation)
+}
+
+struct Append<'a> {
+    text: &'a str,
+    /// The time of the client's first attempt.
+    since: f64,
+    /// The client's last attempt.
+    client_call: RecordedCall,
+    /// The followers that the story has not stopped.
+    followers: Vec<NodeId>,
+}
+
+fn confirmation_claim(text: &str) -> String {
+    format!("see client: append \"{text}\" ok")
+}
+
+/// Checks that the leader has returned True to the client.
+fn expect_confirmation(trial: &mut Trial, append: &Append, situation: &str) -> Result<(), CheckError> {
+    if append.client_call.returned_truthy() {
+        return Ok(());
     }
 
-    // Each follower must accept it.
+    let text = append.text;
+    let mut evidence = evidence_lines(trial.calls_since(append.since, |call| call.contains_text(text)), "");
+    evidence.push(append.client_call.evidence_line("its last answer"));
+
+    let message = format!("{situation}the client does not get True for \"{text}\"");
+    let rule = if append.followers.len() == 1 { RULE_ONE_FOLLOWER_SUFFICES } else { RULE_APPEND_RESULT };
+    trial.fail_with_problem(rule, message, evidence, &confirmation_claim(text))
+}
+
+/// Waits until each running follower has accepted the entry, or fails with `rule`.
+fn expect_delivery(trial: &mut Trial, append: &Append, rule: &'static str, situation: &str) -> Result<(), CheckError> {
+    let text = append.text;
+    let since = append.since;
     let follower_without_entry =
-        |trial: &Trial| followers.iter().copied().find(|node| !has_accepted_entry(trial, since, *node, text));
+        |trial: &Trial| append.followers.iter().copied().find(|node| !has_accepted_entry(trial, since, *node, text));
     trial.wait_until(trial.replication_secs(), |trial| follower_without_entry(trial).is_none())?;
     let Some(follower) = follower_without_entry(trial) else { return Ok(()) };
     trial.inconclusive_if_entry_encoded(since, text)?;
 
     // The follower has either received the entry without accepting it, or not received it at all.
-    let mut evidence = vec![client_call.evidence_line("the leader reports a commit")];
+    let mut evidence = vec![append.client_call.evidence_line("the leader reports a commit")];
     let deliveries = trial.deliveries_since(since, follower, text);
     let (verb, failing_claim) = if let Some(delivery) = deliveries.first().copied() {
         evidence.extend(evidence_lines(deliveries, "this must be True"));
@@ -426,8 +469,10 @@ fn expect_append(
         evidence.extend(evidence_lines(heartbeats, "without it"));
         ("receive", format!("see {}: \"{text}\"", follower.0))
     };
+
     let message = format!("{situation}the client gets True for \"{text}\", but {follower} does not {verb} it");
-    trial.fail_with_problem(rule, message, evidence, &format!("{ok_claim}\n{failing_claim}"))
+    let claims = format!("{}\n{failing_claim}", confirmation_claim(text));
+    trial.fail_with_problem(rule, message, evidence, &claims)
 }
 
 fn has_accepted_entry(trial: &Trial, since: f64, follower: NodeId, text: &str) -> bool {
@@ -458,8 +503,8 @@ fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
     evidence
 }
 
-/// Returns a claim that the most recent vote request is never sent. A check adds it to the story after an unwanted
-/// election, so that the replay fails at that election.
+/// Returns a deliberately false claim: that the most recent vote request is never sent. A check adds it to the story
+/// after an unwanted election, so that the replay fails at that election.
 fn claim_forbidding_last_election(trial: &Trial) -> String {
     if let Some(request) = trial.calls_since(0.0, RecordedCall::is_vote_request).last()
         && let Some(candidate) = request.calling_node()

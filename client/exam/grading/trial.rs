@@ -2,13 +2,14 @@
 //! seconds since the nodes started. Each log entry is a string, as the course assignment specifies.
 //!
 //! Each step is recorded as a line of a *story*, a script that `client play` can replay. A *claim* is an assertion in a
-//! story. For example, `crash 1`, `run 30s`, `see leader` stops node_1, lets time pass, and claims that a node leads.
+//! story. For example, `crash 1` *stops* node_1, `run 30s` lets time pass, and `see leader` claims that a node leads.
 //!
 //! A check that does not pass returns a [`CheckError`]. It either *fails*, or is *inconclusive* because it could not
 //! test its subject. [`Trial::fail`] and [`Trial::inconclusive`] build that error, and never return `Ok`.
+//!
+//! `timing.rs` adds the methods that wait for elections and heartbeats.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::collections::BTreeSet;
 
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members};
@@ -16,24 +17,16 @@ use raft_lab::text::quote;
 use raft_lab::types::NodeId;
 
 use super::problem::Problem;
-use super::result::{CheckError, fail, inconclusive};
+use super::result::{self, CheckError};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RecordedCall, RecordedException, RunEvent};
 use crate::exam::student::rules::{EvidenceLine, Violation};
 use crate::exam::student::world::{Limits, StoryError, World};
 
-/// The default time allowed for electing a leader: three times the assignment's longest election timeout.
-pub const LEADER_WAIT_SECS: f64 = 30.0;
 /// The time that a leader may take to reply to an append or a heartbeat.
 const REPLY_TIMEOUT_SECS: f64 = 30.0;
-/// The longest election timeout that the checks tolerate. The assignment specifies 10 s, but longer is not a failure.
-const MAX_ELECTION_TIMEOUT_SECS: f64 = 45.0;
-/// The heartbeat interval that the assignment specifies.
-const SPECIFIED_HEARTBEAT_INTERVAL: f64 = 2.0;
-/// The longest heartbeat interval in the assignment's code templates.
-const LONGEST_TEMPLATE_INTERVAL: f64 = 5.0;
-/// The part of a heartbeat interval in which the last round of heartbeats is over, and the next one is not imminent.
-const QUIET_PART_OF_INTERVAL: Range<f64> = 0.2..0.6;
+/// The time that a node may take to reply to a vote request.
+const VOTE_TIMEOUT_SECS: f64 = 10.0;
 const APPEND_RETRIES: usize = 3;
 /// The default entry that the checks append to the log.
 pub const TEST_ENTRY: &str = "SET 5";
@@ -69,7 +62,11 @@ impl<'a> Trial<'a> {
 
         // The parser needs the current cluster size. It is 0 until the first command has started the three nodes.
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
-        let instruction = Instruction::read(line, members, &[]).or_else(inconclusive)?;
+        let known_strings = [];
+        let instruction = match Instruction::read(line, members, &known_strings) {
+            Ok(instruction) => instruction,
+            Err(reason) => return result::inconclusive(reason),
+        };
 
         match &instruction {
             Instruction::Crash(nodes) => self.inactive_nodes.extend(nodes),
@@ -81,15 +78,15 @@ impl<'a> Trial<'a> {
         }
 
         self.story.push(line.to_string());
-        let result = self.world.execute(&instruction);
+        let outcome = self.world.execute(&instruction);
 
         // A command can be invalid because its node has exited. In that case, report the exit.
-        if let Err(StoryError::InvalidLine(_)) = result
+        if let Err(StoryError::InvalidLine(_)) = outcome
             && let Some(node) = self.exited_node()
         {
             return self.inconclusive_with_problem(&format!("{node} is down"));
         }
-        Ok(result?)
+        outcome.map_err(CheckError::from)
     }
 
     /// Records the time that has passed since the story's last line, as a command such as `run 2s`.
@@ -104,12 +101,17 @@ impl<'a> Trial<'a> {
         let command =
             if millis.is_multiple_of(1000) { format!("run {}s", millis / 1000) } else { format!("run {millis}ms") };
         self.story.push(command);
+
+        // A replay ends each command by letting the nodes process their messages, and polling them. Do the same here.
         self.world.finish_step()?;
         Ok(())
     }
 
-    /// Runs `action` without recording it in the story. If time passes during `action`, later steps would not replay
-    /// correctly. In that case, the caller may still report a failure, but must not execute further commands.
+    /// Runs `action` without recording it in the story. For example, a check has already seen a node vote twice. Before
+    /// it fails, it waits for an election to see the node's order of parameters. A replay does not need that wait.
+    ///
+    /// If time passes during `action`, the nodes are ahead of the story, and later commands would not replay correctly.
+    /// The caller may then still report a failure, but must not execute further commands.
     pub fn without_recording(
         &mut self,
         action: impl Fn(&mut Trial) -> Result<(), CheckError>,
@@ -193,17 +195,18 @@ impl Trial<'_> {
 
     pub fn request_vote(&mut self, voter: NodeId, term: i64, candidate: NodeId) -> Result<RecordedCall, CheckError> {
         self.execute(&format!("vote {} {term} {}", voter.0, candidate.0))?;
-        self.wait_for_response(10.0)
+        self.wait_for_response(VOTE_TIMEOUT_SECS)
     }
 
     /// Sends a heartbeat to the leader `node`, as a rival leader would, and returns true if `node` rejects it. This
     /// detects whether the student's `heartbeat()` can return False at all.
     pub fn probe_heartbeat_rejection(&mut self, node: NodeId) -> Result<bool, CheckError> {
         self.world.call_node(Caller::Examiner, node, "heartbeat", vec![Value::Text(String::new())])?;
-        Ok(!self.wait_for_response(REPLY_TIMEOUT_SECS)?.is_accepted())
+        let heartbeat = self.wait_for_response(REPLY_TIMEOUT_SECS)?;
+        Ok(!heartbeat.is_accepted())
     }
 
-    /// Waits up to `timeout` for the reply to the latest call that the check has made. Ignores calls between nodes, and
+    /// Waits up to `timeout` for the reply to the call that the check has just made. Ignores calls between nodes, and
     /// the periodic `is_leader()` polls.
     fn wait_for_response(&mut self, timeout: f64) -> Result<RecordedCall, CheckError> {
         let is_from_check = |call: &RecordedCall| !matches!(call.from, Caller::Node(_)) && !call.is_leader_poll();
@@ -281,118 +284,6 @@ impl Trial<'_> {
     }
 }
 
-// Waiting for elections. The time limits adapt to the student's election timeout.
-impl Trial<'_> {
-    /// Waits until there is exactly one leader. Returns `None` on timeout.
-    pub fn wait_for_leader(&mut self) -> Result<Option<NodeId>, CheckError> {
-        let found = self.wait_during_election(|trial| trial.leaders().len() == 1)?;
-        if !found {
-            return Ok(None);
-        }
-        Ok(self.leaders().first().copied())
-    }
-
-    /// Like [`Self::wait_until`], with [`Self::leader_wait_secs`] as the timeout. The timeout is recomputed every
-    /// second, because it changes once the nodes' election timeout has been observed.
-    pub fn wait_during_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
-        let started_at = self.now();
-        while !self.wait_until(1.0, &condition)? {
-            if self.now() > started_at + self.leader_wait_secs() {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// Returns the time allowed for electing a leader: three times the observed election timeout, but at least
-    /// [`LEADER_WAIT_SECS`]. Until the first election, returns [`MAX_ELECTION_TIMEOUT_SECS`].
-    pub fn leader_wait_secs(&self) -> f64 {
-        match self.observed_election_timeout() {
-            Some(timeout) => (3.0 * timeout).clamp(LEADER_WAIT_SECS, 3.0 * MAX_ELECTION_TIMEOUT_SECS),
-            None => MAX_ELECTION_TIMEOUT_SECS,
-        }
-    }
-
-    /// Estimates the nodes' election timeout as the time of the first vote request, measured on the candidate's clock.
-    pub fn observed_election_timeout(&self) -> Option<f64> {
-        let clocks = &self.world.page_writer.clocks;
-        let vote_requests = self.calls_since(0.0, RecordedCall::is_vote_request);
-        let times = vote_requests.iter().filter_map(|call| Some(clocks.local_time(call.calling_node()?, call.at)));
-        times.min_by(f64::total_cmp)
-    }
-}
-
-// Waiting for heartbeats. The time limits adapt to the student's heartbeat interval.
-impl Trial<'_> {
-    /// Call this between an append and a stop, because the assignment promises that no node stops during replication.
-    pub fn wait_for_replication(&mut self) -> Result<(), CheckError> {
-        self.sleep(self.replication_secs())
-    }
-
-    /// Returns the time that a leader may take to replicate an entry: two heartbeat intervals plus a margin.
-    pub fn replication_secs(&self) -> f64 {
-        2.0 * self.max_heartbeat_interval() + 1.0
-    }
-
-    /// Waits until the leader is between two rounds of heartbeats. Checks call this before each append and each stop,
-    /// so that a race with a heartbeat fails only `mid-round`, the check for that race.
-    pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
-        // Look at least ten times per heartbeat interval, for at most 10 s.
-        for _ in 0..50 {
-            if self.is_between_heartbeats() {
-                break;
-            }
-            let interval = self.max_heartbeat_interval().min(SPECIFIED_HEARTBEAT_INTERVAL);
-            self.sleep(0.1 * interval)?;
-        }
-        Ok(())
-    }
-
-    /// Returns true if the last round of heartbeats is over and the next round is not imminent.
-    ///
-    /// This uses the measured gap and not [`Self::max_heartbeat_interval`], because an overestimate could select a
-    /// moment just before the next round. A stopped follower can inflate the measured gap too, so it is capped at the
-    /// assignment's interval.
-    fn is_between_heartbeats(&self) -> bool {
-        let Some(gap) = self.longest_heartbeat_gap() else { return false };
-        let interval = gap.min(SPECIFIED_HEARTBEAT_INTERVAL);
-
-        let recent_heartbeats = self.calls_since(self.now() - interval, RecordedCall::is_heartbeat);
-        let Some(last_heartbeat) = recent_heartbeats.last() else { return false };
-        let quiet_secs = QUIET_PART_OF_INTERVAL.start * interval..QUIET_PART_OF_INTERVAL.end * interval;
-        quiet_secs.contains(&(self.now() - last_heartbeat.at))
-    }
-
-    /// Returns an upper bound for the leader's heartbeat interval, based on the measured gaps between heartbeats.
-    pub fn max_heartbeat_interval(&self) -> f64 {
-        let mut interval = self.longest_heartbeat_gap().unwrap_or_default();
-        // An append can trigger an early heartbeat, so a small sample may underestimate the interval.
-        if self.heartbeat_gaps().len() < 6 {
-            interval = interval.max(LONGEST_TEMPLATE_INTERVAL);
-        }
-        interval.min(LEADER_WAIT_SECS / 2.0)
-    }
-
-    /// Returns the longest of the last ten intervals between heartbeats.
-    pub fn longest_heartbeat_gap(&self) -> Option<f64> {
-        self.heartbeat_gaps().into_iter().rev().take(10).reduce(f64::max)
-    }
-
-    /// Returns the intervals between consecutive heartbeats to the same node in the last 40 s.
-    pub fn heartbeat_gaps(&self) -> Vec<f64> {
-        let mut gaps = Vec::new();
-        let mut last_heartbeat_at = BTreeMap::new();
-        for heartbeat in self.calls_since(self.now() - 40.0, RecordedCall::is_heartbeat) {
-            let link = (heartbeat.calling_node(), heartbeat.to);
-            if let Some(previous_at) = last_heartbeat_at.get(&link) {
-                gaps.push(heartbeat.at - previous_at);
-            }
-            last_heartbeat_at.insert(link, heartbeat.at);
-        }
-        gaps
-    }
-}
-
 // Ending a check.
 impl Trial<'_> {
     /// Returns a failure for `rule`. If the nodes use their own protocol, returns an inconclusive result instead.
@@ -411,17 +302,21 @@ impl Trial<'_> {
 
         // Show the last exception. If the run's problem points to one node, consider only that node's exceptions.
         let suspect = Problem::find(self.world).and_then(|problem| problem.node);
-        let is_suspect = |node| suspect.is_none_or(|suspect| suspect == node);
-        if let Some(RecordedException { at, node, exception }) = self.find_last_exception(is_suspect) {
+        let last_exception = match suspect {
+            Some(suspect) => self.find_last_exception(|node| node == suspect),
+            None => self.world.history.exceptions.last(),
+        };
+        if let Some(RecordedException { at, node, exception }) = last_exception {
             evidence.push(EvidenceLine::printed(*at, *node, &exception.text));
         }
 
         let mut story = self.story.clone();
         story.extend(claims.lines().map(str::to_string));
-        fail(rule, message.into(), evidence, story)
+        result::fail(rule, message.into(), evidence, story)
     }
 
-    /// Like [`Self::fail`], for something that did not happen. If the run has a [`Problem`], its rule replaces `rule`.
+    /// Fails because something did not happen, such as an election. The cause is often an earlier step of the protocol
+    /// that is missing or broken. If the run has such a [`Problem`], its rule replaces `rule`.
     pub fn fail_with_problem<T>(
         &mut self,
         rule: &'static str,
@@ -429,11 +324,10 @@ impl Trial<'_> {
         evidence: Vec<EvidenceLine>,
         claims: &str,
     ) -> Result<T, CheckError> {
-        let result = self.fail(rule, message, evidence, claims);
-        result.map_err(|error| error.with_problem(Problem::find(self.world)))
+        let failure = self.fail(rule, message, evidence, claims);
+        failure.map_err(|error| error.with_problem(Problem::find(self.world)))
     }
 
-    /// Like [`Self::fail`], for a violation that `rules.rs` has detected.
     pub fn fail_with_violation<T>(&mut self, violation: Violation) -> Result<T, CheckError> {
         self.fail(violation.rule, violation.message, violation.evidence, "")
     }
@@ -442,11 +336,10 @@ impl Trial<'_> {
     /// instead.
     pub fn inconclusive<T>(&self, reason: impl Into<String>) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
-        inconclusive(reason)
+        result::inconclusive(reason)
     }
 
-    /// Like [`Self::inconclusive`], for something that did not happen. Adds the run's [`Problem`], the first step of
-    /// the protocol that is missing or broken, if there is one.
+    /// Like [`Self::inconclusive`], for something that did not happen. Adds the run's [`Problem`], if any.
     pub fn inconclusive_with_problem<T>(&self, reason: &str) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
         Err(CheckError::Inconclusive(reason.to_string(), Problem::find(self.world).map(Box::new)))
@@ -457,7 +350,7 @@ impl Trial<'_> {
     pub fn inconclusive_if_custom_protocol(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
         if let Some(warning) = &history.unrecorded_traffic_warning {
-            return inconclusive(warning.clone());
+            return result::inconclusive(warning.clone());
         }
 
         let is_stub = |node| matches!(history.nodes.get(&node), Some(NodeState::Stub(_)));

@@ -6,9 +6,12 @@
 //! - `see 1: …` asserts that node_1 handles a given call, and `never 1: …` that it does not. Such an assertion is
 //!   called a *claim*.
 //!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. For example,
-//! the exam cannot judge a *custom* call, which differs from the assignment's `request_vote(TERM, CANDIDATE)`. The last
-//! argument of [`Trial::fail`] holds the claims to add to the end of the script.
+//! The last argument of [`Trial::fail`] holds the claims to add to the end of the script.
+//!
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject:
+//!
+//! - The student's calls are *custom*: they differ from the assignment's `request_vote(TERM, CANDIDATE)`.
+//! - The run is *aborted*, for example because the nodes print too much. Any step of a trial can return this error.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
@@ -16,7 +19,8 @@ use raft_lab::types::NodeId;
 use super::problem::Problem;
 use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
-use super::trial::{LEADER_WAIT_SECS, Trial};
+use super::timing::LEADER_WAIT_SECS;
+use super::trial::Trial;
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
@@ -26,9 +30,9 @@ pub const STUDENT_NODE: NodeId = NodeId(1);
 pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
 /// The number of heartbeats that [`check_after_election`] waits for before it requests votes: two per follower.
 const HEARTBEATS_TO_AWAIT: usize = 4;
-/// The term of the first vote that a check requests. The texts in [`check_old_term_denied`] spell it out.
+/// The term of the first vote that a check requests.
 const FIRST_TERM: i64 = 5;
-/// An arbitrary high term, for [`unless_custom_vote_reply`].
+/// An arbitrary high term, for [`inconclusive_if_custom_voting`].
 const HIGH_TERM: i64 = 99;
 
 // Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
@@ -41,17 +45,17 @@ const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
 pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
     let mut trial = check_before_election(world)?;
 
-    // An error means that the run was aborted. It is reported last, because `check_after_election` starts new nodes,
-    // and can still find a failure.
     let since = trial.now();
-    let election = wait_for_election(&mut trial, since);
-    if let Ok(Some(own_request)) = &election {
+    let election_or_abort = wait_for_election(&mut trial, since);
+    if let Ok(Some(own_request)) = &election_or_abort {
         check_during_election(&mut trial, own_request)?;
     }
 
+    // This step starts new nodes, so it can find a failure even after an abort. Report the abort only if it passes.
     check_after_election(world)?;
+    let election = election_or_abort?;
 
-    match election? {
+    match election {
         Some(_) => Ok("a node votes once per term, and a candidate votes for itself".to_string()),
         None => Ok("a node votes once per term".to_string()),
     }
@@ -61,55 +65,54 @@ pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
 fn check_before_election(world: &mut World) -> Result<Trial<'_>, CheckError> {
     // Two candidates ask in the same term.
     let (mut trial, first_vote) = start_as_voter(world)?;
-    let second_vote = request_vote(&mut trial, FIRST_TERM, NodeId(3))?;
+    let rival_request = ask_student_for_vote(&mut trial, FIRST_TERM, NodeId(3))?;
     expect_no_double_vote(&mut trial)?;
 
     // In each later term, the node must be free to vote again.
     for term in [FIRST_TERM + 1, FIRST_TERM + 2] {
-        let new_term_vote = request_vote(&mut trial, term, NodeId(3))?;
-        if !new_term_vote.returned_truthy() {
-            inconclusive_if_term_not_first(&mut trial)?;
-            let earlier_votes = vec![first_vote.evidence_line(""), second_vote.evidence_line("")];
-            return fail_for_denied_vote(&mut trial, term, &new_term_vote, earlier_votes);
+        let new_term_request = ask_student_for_vote(&mut trial, term, NodeId(3))?;
+        if !new_term_request.returned_truthy() {
+            inconclusive_if_parameters_swapped(&mut trial)?;
+            let earlier_calls = vec![first_vote.evidence_line(""), rival_request.evidence_line("")];
+            return fail_for_denied_vote(&mut trial, term, &new_term_request, earlier_calls);
         }
     }
 
-    expect_answer(&trial, &second_vote)?;
+    // This comes last, because an inconclusive result would hide the failures above.
+    inconclusive_if_unanswered(&trial, &rival_request)?;
     Ok(trial)
 }
 
-/// Fails the check because the node has not granted `vote`, the only request in `term`. Adds that call to `evidence`.
+/// Fails the check because the node has not granted `request`, the only one in `term`. Adds that call to `evidence`.
 fn fail_for_denied_vote<T>(
     trial: &mut Trial,
     term: i64,
-    vote: &RecordedCall,
+    request: &RecordedCall,
     mut evidence: Vec<EvidenceLine>,
 ) -> Result<T, CheckError> {
-    evidence.push(vote.evidence_line("nobody else asks in this term: this must be True"));
-    let claim = format!("see 1: {} = True", vote.request_text());
+    evidence.push(request.evidence_line("nobody else asks in this term: this must be True"));
+    let claim = format!("see 1: {} = True", request.request_text());
     let message = format!("{STUDENT_NODE} does not vote in term {term}");
-    let failure = trial.fail(RULE_VOTE_IN_NEW_TERM, message, evidence, &claim);
 
-    // Python's None is an ordinary denial. But if the call has raised an exception, the report cites the exception.
-    if vote.returned_none() {
-        return failure;
-    }
-    failure.map_err(|error| error.with_problem(Problem::of_call(vote)))
+    // If `request_vote()` has raised an exception, cite it. Python's XML-RPC server also reports a returned None as an
+    // error, but that is an ordinary denial.
+    let exception = if request.returned_none() { None } else { Problem::of_call(request) };
+    trial.fail(RULE_VOTE_IN_NEW_TERM, message, evidence, &claim).map_err(|error| error.with_problem(exception))
 }
 
 /// Checks that the candidate that has sent `own_request` does not vote for another node in the same term. It cannot win
 /// the election, because both stubs deny their votes.
 fn check_during_election(trial: &mut Trial, own_request: &RecordedCall) -> Result<(), CheckError> {
-    inconclusive_if_term_not_first(trial)?;
-    let Some(Value::Int(term)) = own_request.request.params.first() else {
+    inconclusive_if_parameters_swapped(trial)?;
+    let Some(&Value::Int(term)) = own_request.request.params.first() else {
         return own_request.inconclusive_as_custom_call();
     };
 
     // Give the candidate time to finish counting its votes.
     trial.sleep(1.0)?;
-    let rival_vote = request_vote(trial, *term, NodeId(2))?;
+    let rival_request = ask_student_for_vote(trial, term, NodeId(2))?;
     expect_no_double_vote(trial)?;
-    expect_answer(trial, &rival_vote)
+    inconclusive_if_unanswered(trial, &rival_request)
 }
 
 /// Lets three nodes elect a leader and exchange a few heartbeats. Then asks each node to vote for another candidate in
@@ -128,7 +131,8 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     }
 
     let Some(term) = latest_election_term(&trial, leader) else { return Ok(()) };
-    let [follower_a, follower_b] = trial.other_nodes(leader)[..] else { return Ok(()) };
+    let followers = trial.other_nodes(leader);
+    let [follower_a, follower_b] = followers[..] else { return Ok(()) };
     for (voter, candidate) in [(follower_a, follower_b), (follower_b, follower_a), (leader, follower_a)] {
         trial.request_vote(voter, term, candidate)?;
         if let Some(violation) = trial.world.history.check_double_vote(voter) {
@@ -151,18 +155,19 @@ fn latest_election_term(trial: &Trial, candidate: NodeId) -> Option<i64> {
 /// template does not require the behaviour.
 pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     let (mut trial, first_vote) = start_as_voter(world)?;
-    trial.record_claim("see 1: request_vote(5, 2) = True")?;
+    trial.record_claim(&format!("see 1: request_vote({FIRST_TERM}, 2) = True"))?;
 
     let old_term = 3;
-    let old_term_vote = request_vote(&mut trial, old_term, NodeId(3))?;
-    if old_term_vote.returned_truthy() {
-        inconclusive_if_term_not_first(&mut trial)?;
-        let evidence = vec![first_vote.evidence_line(""), old_term_vote.evidence_line("an older term")];
-        let message = format!("{STUDENT_NODE} votes in term 3 after term 5");
-        return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, "never 1: request_vote(3, 3) = True");
+    let old_term_request = ask_student_for_vote(&mut trial, old_term, NodeId(3))?;
+    if old_term_request.returned_truthy() {
+        inconclusive_if_parameters_swapped(&mut trial)?;
+        let evidence = vec![first_vote.evidence_line(""), old_term_request.evidence_line("an older term")];
+        let message = format!("{STUDENT_NODE} votes in term {old_term} after term {FIRST_TERM}");
+        let claim = format!("never 1: request_vote({old_term}, 3) = True");
+        return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, &claim);
     }
 
-    expect_answer(&trial, &old_term_vote)?;
+    inconclusive_if_unanswered(&trial, &old_term_request)?;
     Ok("a node refuses a vote request from an older term".to_string())
 }
 
@@ -170,7 +175,7 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
 /// that call. The check is inconclusive if the node denies the vote.
 fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckError> {
     let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
-    let first_vote = request_vote(&mut trial, FIRST_TERM, NodeId(2))?;
+    let first_vote = ask_student_for_vote(&mut trial, FIRST_TERM, NodeId(2))?;
     if first_vote.returned_truthy() {
         return Ok((trial, first_vote));
     }
@@ -182,9 +187,9 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckE
     trial.inconclusive(reason)
 }
 
-/// Requests a vote from the student's node. If the reply has an unexpected type, such as a string or a list, the check
-/// is inconclusive.
-fn request_vote(trial: &mut Trial, term: i64, candidate: NodeId) -> Result<RecordedCall, CheckError> {
+/// Requests a vote from [`STUDENT_NODE`]. If the reply has an unexpected type, such as a string or a list, the check is
+/// inconclusive.
+fn ask_student_for_vote(trial: &mut Trial, term: i64, candidate: NodeId) -> Result<RecordedCall, CheckError> {
     let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
     if let Some(MethodResponse::Value(value)) = &call.response
         && !matches!(value, Value::Nil | Value::Bool(_) | Value::Int(_))
@@ -196,7 +201,7 @@ fn request_vote(trial: &mut Trial, term: i64, candidate: NodeId) -> Result<Recor
 
 /// Makes the check inconclusive if the call has neither granted nor denied the vote. Python's None counts as a denial,
 /// because a candidate treats it as one.
-fn expect_answer(trial: &Trial, call: &RecordedCall) -> Result<(), CheckError> {
+fn inconclusive_if_unanswered(trial: &Trial, call: &RecordedCall) -> Result<(), CheckError> {
     if call.returned_none() {
         return Ok(());
     }
@@ -211,7 +216,7 @@ fn expect_answer(trial: &Trial, call: &RecordedCall) -> Result<(), CheckError> {
 
 fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
     let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
-    inconclusive_if_term_not_first(trial)?;
+    inconclusive_if_parameters_swapped(trial)?;
     trial.fail_with_violation(violation)
 }
 
@@ -228,11 +233,12 @@ pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<Recorde
     Ok(Some(trial.calls_since(since, is_completed_request)[0].clone()))
 }
 
-/// Makes the check inconclusive if the term is not the first parameter of the node's own vote requests. The checks call
-/// `request_vote(TERM, CANDIDATE)`, so a node that expects another order would misread their requests.
-fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
+/// Makes the check inconclusive if the node seems to expect `request_vote(CANDIDATE, TERM)`, because it would then
+/// misread the check's requests. The node's own vote request shows the order, so this waits for its first election.
+fn inconclusive_if_parameters_swapped(trial: &mut Trial) -> Result<(), CheckError> {
+    // The wait is not needed to reproduce a failure, so leave it out of the script.
     trial.without_recording(|trial| {
-        // Ignore an error during this wait. It must not discard a failure that the caller has already observed.
+        // Ignore an abort during this wait. It must not discard a failure that the caller has already observed.
         let Ok(Some(own_request)) = wait_for_election(trial, 0.0) else { return Ok(()) };
         if !may_start_with_term(&own_request.request.params) {
             return own_request.inconclusive_as_custom_call();
@@ -241,24 +247,28 @@ fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
     })
 }
 
-/// Returns true if `params`, from a vote request of the student's node, could be `TERM, …, CANDIDATE`.
+/// Returns true if `params`, from a vote request of node_1, could be `TERM, …, CANDIDATE`. For example:
+///
+/// - `(2, 1)`: true. The node's ID is last.
+/// - `(1, 1)`: true. Both orders look the same in term 1.
+/// - `(1, 2)`: false. The node's ID is first, and only there.
 fn may_start_with_term(params: &[Value]) -> bool {
-    let [first @ Value::Int(_), .., last] = params else { return false };
-
-    // In term 1, the term equals the node's ID. So the ID in first place proves nothing if it is also in last place.
-    let own_id = Value::Int(STUDENT_NODE.0 as i64);
-    let looks_swapped = *first == own_id && *last != own_id;
-    !looks_swapped
+    let [Value::Int(first), .., last] = params else { return false };
+    let own_id = STUDENT_NODE.0 as i64;
+    *first != own_id || *last == Value::Int(own_id)
 }
 
-/// Returns `result`, unless the nodes vote in their own way, which the stubs cannot imitate. To find out, sends a vote
-/// request. That changes the node's state, so the check must end here.
-pub fn unless_custom_vote_reply<T>(trial: &mut Trial, result: Result<T, CheckError>) -> Result<T, CheckError> {
-    if trial.exited_node().is_none() {
-        request_vote(trial, HIGH_TERM, NodeId(2))?;
-        // Some nodes send their vote later, in a separate call.
-        trial.sleep(1.0)?;
-        trial.inconclusive_if_custom_protocol()?;
+/// Makes the check inconclusive if the nodes vote in their own way, which the stubs cannot imitate. To find out, sends
+/// a vote request. That changes the node's state, so the check must end afterwards.
+pub fn inconclusive_if_custom_voting(trial: &mut Trial) -> Result<(), CheckError> {
+    if trial.exited_node().is_some() {
+        return Ok(());
     }
-    result
+
+    // Whether the node grants the vote does not matter. The `?` ends the check if the reply has an unexpected type.
+    ask_student_for_vote(trial, HIGH_TERM, NodeId(2))?;
+
+    // Some nodes send their vote later, in a separate call.
+    trial.sleep(1.0)?;
+    trial.inconclusive_if_custom_protocol()
 }
