@@ -1,12 +1,16 @@
-//! The clock of a simulated node, which has its own offset and drift.
+//! The clock of a simulated node, which has its own offset and drift. It converts between three units:
 //!
-//! The clock advances in *ticks*. Without drift, a tick lasts one simulated microsecond. For example, a clock with an
-//! offset of 500 ticks that needs 1250 µs for 1000 ticks shows 8500 ticks at the simulated time of 10 000 µs.
+//! simulated µs → (drift and offset) → *ticks* → (speed-up) → µs that the node sees
+//!
+//! For example, take a slow clock that needs 1250 µs for 1000 ticks, and has an offset of 500 ticks. At the simulated
+//! time of 10 000 µs, it shows 500 + 10 000 × 1000 / 1250 = 8500 ticks.
 
 use std::time::Duration;
 
 use super::profile::{Micros, Profile, TIME_SCALE, between};
 use crate::text::random::Random;
+
+const NANOS_PER_MICRO: u64 = 1000;
 
 #[derive(Clone, Copy)]
 pub struct Clock {
@@ -14,14 +18,14 @@ pub struct Clock {
     offset_ticks: u64,
     /// Determines the drift: 1000 is exact, and a higher value makes the clock slow.
     sim_micros_per_1000_ticks: Micros,
-    /// Usually 1. A higher value speeds up the node's time, so that its long fixed timeouts expire within a run.
+    /// The speed-up: 1, or `TIME_SCALE` (100) to let the node's long fixed timeouts expire within a run.
     node_micros_per_tick: u64,
 }
 
 impl Clock {
     pub fn new(profile: &Profile, rng: &mut Random) -> Clock {
-        let max_drift = profile.max_clock_drift;
-        let sim_micros_per_1000_ticks = between(rng, (1000 - max_drift, 1000 + max_drift));
+        let max_drift_per_mille = profile.max_clock_drift;
+        let sim_micros_per_1000_ticks = between(rng, (1000 - max_drift_per_mille, 1000 + max_drift_per_mille));
         Clock {
             offset_ticks: rng.below(1_000_000),
             sim_micros_per_1000_ticks,
@@ -42,7 +46,7 @@ impl Clock {
 
     /// Returns the first simulated time at which this clock shows at least `reading`.
     pub fn sim_time_at(&self, reading: Duration) -> Micros {
-        let nanos_per_tick = 1000 * self.node_micros_per_tick;
+        let nanos_per_tick = NANOS_PER_MICRO * self.node_micros_per_tick;
         let ticks = (reading.as_nanos() as u64).div_ceil(nanos_per_tick);
         let elapsed_ticks = ticks.saturating_sub(self.offset_ticks);
         (elapsed_ticks * self.sim_micros_per_1000_ticks).div_ceil(1000)

@@ -22,11 +22,14 @@ impl World {
 
         for node in 0..self.nodes.len() {
             for peer in (0..self.nodes.len()).filter(|peer| *peer != node) {
-                // An up-to-date connection needs no event, because each later change calls this function again.
-                if self.nodes[node].connections[peer] != self.reachable_incarnation(node, peer) {
-                    let network_delay = random_delay(&self.profile, &mut self.rng);
-                    self.schedule(network_delay, SimEvent::UpdateConnection { node, peer });
+                let connected_incarnation = self.nodes[node].connections[peer];
+                if connected_incarnation == self.reachable_incarnation(node, peer) {
+                    // No event is needed, because each later change calls this function again.
+                    continue;
                 }
+
+                let network_delay = random_delay(&self.profile, &mut self.rng);
+                self.schedule(network_delay, SimEvent::UpdateConnection { node, peer });
             }
         }
     }
@@ -40,21 +43,25 @@ impl World {
             return Ok(());
         }
 
-        // `push_to_inbox` bypasses the inbox limit. In production these inputs are never dropped, because the thread
-        // that reports them blocks until the inbox has room.
+        // Like a real node, report that the old connection is lost, and then the result of trying to connect again.
         if old_incarnation.is_some() {
             self.push_peer_state(node, peer, PeerState::Lost);
         }
         if new_incarnation.is_some() {
+            // The peer introduces itself with a handshake, which names its disk.
             let hello = self.disks[peer].hello();
             self.nodes[node].push_to_inbox(Incoming::Input(Input::Hello { hello }));
             self.push_peer_state(node, peer, PeerState::Connected);
         } else {
             self.push_peer_state(node, peer, PeerState::Offline);
         }
+
+        // Let the node handle these inputs now, unless it is blocked or paused.
         self.poll_node(node)
     }
 
+    /// Queues the input even if the node's inbox is full. In production it is never dropped either, because the thread
+    /// that reports it blocks until the inbox has room.
     fn push_peer_state(&mut self, node: usize, peer: usize, state: PeerState) {
         let input = Input::Peer { peer: self.nodes[peer].id, state, why: "simulated".to_owned().into() };
         self.nodes[node].push_to_inbox(Incoming::Input(input));

@@ -9,7 +9,7 @@ use crate::text::random::Random;
 use crate::types::NodeId;
 
 use super::node::to_node_index;
-use super::profile::{Micros, Profile, between, chance_per_mille, pick};
+use super::profile::{Micros, Profile, between, chance_per_mille};
 
 /// The maximum number of messages in flight on one link. Further messages are dropped, to imitate a full send queue.
 const MAX_IN_FLIGHT: usize = 128;
@@ -50,7 +50,12 @@ impl Network {
     }
 
     pub fn link_index(&self, from: NodeId, to: NodeId) -> usize {
-        to_node_index(from) * self.size + to_node_index(to)
+        self.link_between(to_node_index(from), to_node_index(to))
+    }
+
+    /// Like `link_index`, for nodes that are given by index.
+    fn link_between(&self, from: usize, to: usize) -> usize {
+        from * self.size + to
     }
 
     pub fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
@@ -64,7 +69,8 @@ impl Network {
 
     /// Adds `extra_delay` to the messages that are sent on one link during `period`.
     pub fn set_extra_delay(&mut self, from: usize, to: usize, period: Range<Micros>, extra_delay: Micros) {
-        self.extra_delays[from * self.size + to] = ExtraDelay { period, delay: extra_delay };
+        let link = self.link_between(from, to);
+        self.extra_delays[link] = ExtraDelay { period, delay: extra_delay };
     }
 
     /// Cuts the links between each pair of nodes `a` and `b`, unless `is_connected(a, b)` or `is_connected(b, a)` is
@@ -73,7 +79,8 @@ impl Network {
         for a in 0..self.size {
             for b in 0..self.size {
                 if a != b && !is_connected(a, b) && !is_connected(b, a) {
-                    self.cut[a * self.size + b] = true;
+                    let link = self.link_between(a, b);
+                    self.cut[link] = true;
                 }
             }
         }
@@ -84,7 +91,7 @@ impl Network {
         let mut names = Vec::new();
         for from in 0..self.size {
             for to in 0..self.size {
-                if self.cut[from * self.size + to] {
+                if self.cut[self.link_between(from, to)] {
                     names.push(format!("{}>{}", from + 1, to + 1));
                 }
             }
@@ -113,12 +120,14 @@ impl Network {
         }
         if profile.in_order {
             // Do not overtake the previous message.
-            delay = delay.max(self.last_arrival[link].saturating_sub(now));
-            self.last_arrival[link] = now + delay;
+            let arrival_at = self.last_arrival[link].max(now + delay);
+            self.last_arrival[link] = arrival_at;
+            delay = arrival_at - now;
         }
 
         let mut delays = vec![delay];
         if is_duplicated {
+            // The duplicate gets only an ordinary delay. A profile with `in_order` has no duplicates.
             delays.push(random_delay(profile, rng));
         }
         self.in_flight[link] += delays.len();
@@ -126,8 +135,11 @@ impl Network {
     }
 
     fn is_message_lost(&self, link: usize, now: Micros, profile: &Profile, rng: &mut Random) -> bool {
-        if now < self.heavy_loss_until && !rng.one_in(4) {
-            return true;
+        if now < self.heavy_loss_until {
+            let gets_through = rng.one_in(4);
+            if !gets_through {
+                return true;
+            }
         }
         self.cut[link] || chance_per_mille(rng, profile.loss_rate) || self.in_flight[link] >= MAX_IN_FLIGHT
     }
@@ -144,22 +156,20 @@ pub fn random_delay(profile: &Profile, rng: &mut Random) -> Micros {
 
 /// Splits the nodes into two non-empty groups. Returns, for each node, whether it is in the first group.
 pub fn random_partition(size: usize, rng: &mut Random) -> Vec<bool> {
+    // Make all random choices first. Each of the two cases below uses only some of them.
     let mut in_first_group: Vec<bool> = (0..size).map(|_| rng.one_in(2)).collect();
     let chosen_node = rng.below(size as u64) as usize;
+    let wants_small_group = size >= 3 && rng.below(3) == 2;
+
+    if wants_small_group {
+        // One node in a cluster of three, or two nodes in a larger cluster.
+        let next_node = (chosen_node + 1) % size;
+        return (0..size).map(|node| node == chosen_node || (size > 3 && node == next_node)).collect();
+    }
 
     let is_one_group_empty = !in_first_group.contains(&true) || !in_first_group.contains(&false);
     if is_one_group_empty {
         in_first_group[chosen_node] = !in_first_group[chosen_node];
-    }
-
-    // In a third of the cases, use a small first group instead: one node in a cluster of three, or two nodes in a
-    // larger cluster.
-    if size >= 3 && pick(rng, &[false, false, true]) {
-        in_first_group.fill(false);
-        in_first_group[chosen_node] = true;
-        if size > 3 {
-            in_first_group[(chosen_node + 1) % size] = true;
-        }
     }
     in_first_group
 }

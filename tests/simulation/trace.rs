@@ -3,7 +3,6 @@
 //! A note looks like this: `1.250000 s -- node_2 crashes: killed`.
 
 use std::collections::VecDeque;
-use std::fmt::Write;
 
 use crate::event::Event;
 
@@ -12,7 +11,8 @@ use super::profile::Micros;
 /// The number of lines that a trace keeps by default. A failure report shows these lines.
 const DEFAULT_CAPACITY: usize = 60;
 
-/// Lines are stored unformatted, because formatting them all would take longer than the run itself.
+/// A log line of a node, or a note. It is stored unformatted, because formatting all lines would take longer than the
+/// run itself.
 enum Line {
     Event(Event),
     Note(Micros, String),
@@ -28,12 +28,12 @@ pub struct Trace {
 
 impl Trace {
     pub fn new(verbose: bool) -> Trace {
-        Trace { verbose, capacity: DEFAULT_CAPACITY, lines: VecDeque::with_capacity(DEFAULT_CAPACITY + 1) }
+        Trace { verbose, capacity: DEFAULT_CAPACITY, lines: VecDeque::with_capacity(DEFAULT_CAPACITY) }
     }
 
     /// Creates a trace that keeps all lines.
     pub fn unbounded() -> Trace {
-        Trace { capacity: usize::MAX, ..Trace::new(false) }
+        Trace { verbose: false, capacity: usize::MAX, lines: VecDeque::new() }
     }
 
     /// Returns the nodes' events that are still in the buffer.
@@ -66,8 +66,9 @@ impl Trace {
     pub fn format_lines(&self) -> String {
         let mut text = String::new();
         for line in &self.lines {
-            // Writing to a String cannot fail.
-            let _ = writeln!(text, "    {}", line.text());
+            text.push_str("    ");
+            text.push_str(&line.text());
+            text.push('\n');
         }
         text
     }
