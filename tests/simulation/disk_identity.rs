@@ -1,56 +1,65 @@
-//! Tells which cluster a simulated disk belongs to, and which other disks it trusts. Also creates disks with an unusual
-//! identity.
+//! Works out, from the contents of a simulated disk, which other disks its node must trust.
 //!
-//! A node's *identity* consists of the cluster id, and the disk id that is *registered* for each node. A `Names` entry
-//! in the log registers the first disks. Nodes trust only registered disks. A node that has lost its disk is
-//! *readmitted* by a Readmit entry, which registers the replacement disk. `Disk::since` is the id of that entry.
+//! A node that loses its disk forgets its votes and its entries, so its peers must not treat it as the same voter.
+//! Each disk therefore has a random id, and the log *registers* one disk id per node. To register a replacement, an
+//! operator has the cluster commit a Readmit entry.
+//!
+//! A `Disk` is such a registration: the disk id, and in `since` the id of the Readmit entry. For a node that was never
+//! readmitted, `since` is `EntryId::ZERO`. A node's *identity* is its record of the cluster id and of all
+//! registrations. It follows the committed entries, so a node that lags behind may have old registrations, or none.
 
-use std::collections::BTreeMap;
-
-use crate::text::random::Random;
-use crate::types::{ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, Identity, Names, NodeId, Record};
+use crate::types::{Command, Disk, EntryId, Hello, NodeId};
 
 use super::disk::SimDisk;
 
 impl SimDisk {
-    /// Returns the handshake that the node must send, based only on durable state.
+    /// Returns the *hello*, with which the node must introduce itself to its peers.
     pub fn hello(&self) -> Hello {
-        let disk = match self.registered_disk(self.node) {
-            Some(registered) if registered.id == self.id => registered,
+        let cluster = self.durable.identity.cluster;
+        Hello { node: self.node, size: self.cluster_size, cluster, disk: self.claimed_registration() }
+    }
+
+    /// Returns the registration that the node claims for this disk.
+    fn claimed_registration(&self) -> Disk {
+        match self.registration_of(self.node) {
+            Some(registration) if registration.id == self.id => registration,
+            // As far as the node knows, this disk is not registered. So it can name no Readmit entry.
             _ => Disk { id: self.id, since: EntryId::ZERO },
-        };
-        Hello { node: self.node, size: self.cluster_size, cluster: self.durable.identity.cluster, disk }
+        }
+    }
+
+    fn registration_of(&self, node: NodeId) -> Option<Disk> {
+        self.durable.identity.disks.get(&node).copied()
     }
 
     pub fn has_cluster_id(&self) -> bool {
         self.durable.identity.cluster.is_some()
     }
 
-    fn registered_disk(&self, node: NodeId) -> Option<Disk> {
-        self.durable.identity.disks.get(&node).copied()
+    /// Returns true if this node has registered each of `disks` exactly as the disk's own node claims, and no Readmit
+    /// entry is about to change that. The simulator waits for this before it destroys a disk.
+    pub fn agrees_on_registrations(&self, disks: &[SimDisk]) -> bool {
+        let agrees_with = |disk: &SimDisk| self.registration_of(disk.node) == Some(disk.claimed_registration());
+        !self.has_uncommitted_readmit() && disks.iter().all(agrees_with)
     }
 
-    /// Returns true if this node trusts all `disks`, and no uncommitted Readmit entry could change that. This node and
-    /// each disk must also agree on the entry that last readmitted the disk's node.
-    pub fn trusts_all(&self, disks: &[SimDisk]) -> bool {
-        let is_registered = |disk: &SimDisk| self.registered_disk(disk.node) == Some(disk.hello().disk);
-        !self.has_uncommitted_readmit() && disks.iter().all(is_registered)
-    }
-
-    /// Like `trusts_all`, but compares only disk ids, because a readmitted node may not have applied its readmission
-    /// yet. A node without a cluster id trusts any disk.
+    /// Returns true if this node trusts each of `disks`, and no Readmit entry is about to change that. The liveness
+    /// check waits for this. It ignores `since`, because a readmitted node may not have applied its readmission yet.
     pub fn trusts_disk_ids(&self, disks: &[SimDisk]) -> bool {
         if self.has_uncommitted_readmit() {
             return false;
         }
         if !self.has_cluster_id() {
+            // The node has not joined a cluster yet, so any disk counts as trusted.
             return true;
         }
-        disks.iter().all(|disk| self.registered_disk(disk.node).is_some_and(|registered| registered.id == disk.id))
+        disks.iter().all(|disk| self.registration_of(disk.node).is_some_and(|registration| registration.id == disk.id))
     }
 
     /// Returns true if the log has a Readmit entry whose commit this disk has not recorded yet.
     fn has_uncommitted_readmit(&self) -> bool {
+        // The commit of a Readmit entry stores its id in the identity. So an entry with a higher id is still waiting.
+        // Entry ids are ordered by term, and then by index.
         let mut entries = self.durable.entries.iter().chain(self.pending_entries());
         entries.any(|entry| match entry.command {
             Command::Readmit { node, .. } => entry.id > self.durable.identity.last_readmission(node),
@@ -58,9 +67,9 @@ impl SimDisk {
         })
     }
 
-    /// Returns true if this node must distrust the sender of `hello`: the sender belongs to another cluster, or
-    /// presents an unregistered disk without claiming a newer readmission.
-    pub fn distrusts(&self, hello: &Hello) -> bool {
+    /// Returns true if this node has proof that it must not trust the sender of `hello`. Its messages must then cause
+    /// no write. False does not mean that the sender is trusted: this node may know too little.
+    pub fn must_distrust(&self, hello: &Hello) -> bool {
         if let Some(own_cluster) = self.durable.identity.cluster
             && let Some(sender_cluster) = hello.cluster
             && own_cluster != sender_cluster
@@ -68,63 +77,14 @@ impl SimDisk {
             return true;
         }
 
-        let Some(registered) = self.registered_disk(hello.node) else { return false };
-        let claims_newer_readmission = hello.disk.since > registered.since;
-        registered.id != hello.disk.id && !claims_newer_readmission
-    }
-}
-
-// Disks that already hold data at the start of a run.
-impl SimDisk {
-    /// Creates the disks of another cluster, with a long log and a high term.
-    pub fn foreign_cluster_disks(size: u64, rng: &mut Random) -> Vec<SimDisk> {
-        let disk_ids: BTreeMap<_, _> = (1..=size).map(|node| (NodeId(node), DiskId(rng.next_u64()))).collect();
-        let records = foreign_log(&disk_ids, rng);
-
-        let mut disks = Vec::new();
-        for (node, id) in disk_ids {
-            let mut disk = SimDisk::new(node, size, id).with_records(records.clone());
-            disk.is_foreign = true;
-            disks.push(disk);
+        let Some(registration) = self.registration_of(hello.node) else {
+            // There is nothing to compare the sender's disk with.
+            return false;
+        };
+        if hello.disk.since > registration.since {
+            // The sender names a readmission that this node has not seen yet.
+            return false;
         }
-        disks
+        hello.disk.id != registration.id
     }
-
-    /// Fills new disks with data in version 1 of the data format: the log registers no cluster id or disks, and each
-    /// node stores the disk ids of its peers.
-    pub fn with_format_1_data(new_disks: Vec<SimDisk>) -> Vec<SimDisk> {
-        let all_disks: BTreeMap<NodeId, Disk> =
-            new_disks.iter().map(|disk| (disk.node, Disk { id: disk.id, since: EntryId::ZERO })).collect();
-
-        let mut filled_disks = Vec::new();
-        for disk in new_disks {
-            let mut peer_disks = all_disks.clone();
-            peer_disks.remove(&disk.node);
-            let records = vec![
-                Record::Vote { term: 1, voted_for: Some(NodeId(1)) },
-                Record::Entry(Entry { id: EntryId::new(1, 1), command: Command::Noop }),
-                Record::Identity(Identity { cluster: None, disks: peer_disks }),
-            ];
-            filled_disks.push(disk.with_records(records));
-        }
-        filled_disks
-    }
-}
-
-/// Returns the log of another cluster: an entry that registers `disk_ids`, and a random number of no-ops.
-fn foreign_log(disk_ids: &BTreeMap<NodeId, DiskId>, rng: &mut Random) -> Vec<Record> {
-    let cluster = disk_ids.values().next().map(|first_disk| ClusterId(first_disk.0));
-    let registration = Names { cluster, disks: disk_ids.clone() };
-    let first_entry = Entry { id: EntryId::new(1, 1), command: Command::Names(registration.into()) };
-    let mut identity = Identity::default();
-    identity.apply(&first_entry);
-
-    let term = 1 + rng.below(1000);
-    let noop_count = rng.below(50);
-    let mut records =
-        vec![Record::Vote { term, voted_for: None }, Record::Entry(first_entry), Record::Identity(identity)];
-    for index in 2..2 + noop_count {
-        records.push(Record::Entry(Entry { id: EntryId::new(index, term), command: Command::Noop }));
-    }
-    records
 }

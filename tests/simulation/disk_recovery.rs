@@ -3,10 +3,10 @@
 //! A crash may lose or corrupt the data that is not synced. Recovery runs the production code on the remaining files,
 //! and checks the result against `SimDisk::durable`, the state that must survive.
 //!
-//! The log files are named `wal.1`, `wal.2` and so on. A *batch* is the records of one write. The *base* of the log is
-//! the last entry that the snapshot covers. A file named `committed` holds the id of the last committed entry.
+//! The log files are named `wal.1`, `wal.2` and so on. They hold *records*, such as entries and votes. `Persistent` is
+//! the state that results from these records. Its *base* is the last entry that a snapshot has replaced.
 
-use crate::disk;
+use crate::disk::{self as production, Recovered};
 use crate::store::{Store, snapshot};
 use crate::text::random::Random;
 use crate::types::{EntryId, Persistent, SnapshotMeta};
@@ -22,28 +22,30 @@ pub struct RecoveredState {
     pub store: Store,
 }
 
-/// The combined content of all files.
+/// What the production code reads from the files.
 struct DiskContents {
     /// The state machine from the newest snapshot, or an empty one.
     store: Store,
-    recovered: disk::Recovered,
+    /// The state in the log files, and the repairs that they need.
+    recovered: Recovered,
 }
 
-// Crashes.
 impl SimDisk {
     /// Simulates a crash. Synced data survives. Of the unsynced data, any prefix may survive, possibly with corrupt
     /// bytes. An unsynced rename may or may not take effect.
     pub fn crash(&mut self, rng: &mut Random) {
-        let does_rename_survive = self.renamed_snapshot.is_some() && rng.one_in(2);
-        if does_rename_survive && let Some(snapshot) = self.renamed_snapshot.take() {
-            self.snapshots.push(snapshot);
+        if let Some(snapshot) = &self.renamed_snapshot
+            && rng.one_in(2)
+        {
+            self.snapshots.push(snapshot.clone());
+            self.renamed_snapshot = None;
         }
 
         let Some(file) = self.log_files.last_mut() else { return };
         damage_unsynced_bytes(file, rng);
 
-        // Sometimes append zeros, to imitate a preallocated log file. Draw from a copy of the RNG, so that later random
-        // numbers are unaffected and the seeds in `mutants.txt` stay valid.
+        // Sometimes append zeros, to imitate a preallocated log file. Draw from a copy of the RNG: another draw
+        // from `rng` would change the runs of the seeds that the tests have recorded.
         let mut rng_copy = rng.clone();
         if rng_copy.one_in(2) {
             let zero_count = rng_copy.below(300) as usize;
@@ -81,17 +83,15 @@ fn damage_unsynced_bytes(file: &mut LogFile, rng: &mut Random) {
     }
 }
 
-// Recovery.
 impl SimDisk {
-    /// Recovers the state at startup. Checks that the result is the durable state, optionally followed by the unsynced
-    /// writes.
+    /// Recovers the state at startup. Checks that a crash can explain the result.
     pub fn recover(&mut self) -> Result<RecoveredState, Failure> {
         let DiskContents { store, recovered } = self.read_files()?;
         let snapshot = self.newest_snapshot().map(|file| file.meta);
         self.repair_files(&recovered)?;
 
         let persistent = recovered.log.persistent;
-        if persistent != self.durable && !self.is_valid_crash_outcome(&persistent) {
+        if !self.is_valid_crash_outcome(&persistent) {
             return fail("recovery", format!("{}: recovered {persistent:?}, expected {:?}", self.node, self.durable));
         }
 
@@ -107,9 +107,12 @@ impl SimDisk {
 
         let snapshots: Vec<_> = self.snapshots.iter().map(|file| (file.number, file.meta)).collect();
         let log_files: Vec<_> = self.log_files.iter().map(|file| (file.number, &file.bytes[..])).collect();
-        match disk::tests::recover(&snapshots, &log_files) {
+
+        // `tests::recover` only feeds files from memory to the production code.
+        match production::tests::recover(&snapshots, &log_files) {
             Ok(recovered) => Ok(DiskContents { store, recovered }),
             Err(error) => {
+                // A crash damages only unsynced bytes, and recovery must cope with that.
                 let details = format!(
                     "{}: wal.{} has only an interrupted write, but is reported as corrupt: {error}",
                     self.node, error.file
@@ -128,13 +131,15 @@ impl SimDisk {
     }
 
     /// Deletes the files that are incomplete or obsolete, and truncates the last log file after its valid part.
-    fn repair_files(&mut self, recovered: &disk::Recovered) -> CheckResult {
+    fn repair_files(&mut self, recovered: &Recovered) -> CheckResult {
         let snapshot_number = recovered.snapshot.unwrap_or(0);
         self.log_files.retain(|file| !recovered.discard.contains(&file.number));
         self.snapshots.retain(|file| file.number >= snapshot_number);
 
-        let Some(file) = self.log_files.last_mut().filter(|file| file.number == recovered.active) else {
-            return fail("recovery", format!("{}: wal.{} is not the last file", self.node, recovered.active));
+        // Recovery has chosen the file `active` for further writes, and this disk always writes to its last file.
+        let file = match self.log_files.last_mut() {
+            Some(file) if file.number == recovered.active => file,
+            _ => return fail("recovery", format!("{}: wal.{} is not the last file", self.node, recovered.active)),
         };
         if recovered.log.valid_len < file.synced_len {
             return fail("recovery", format!("{}: recovery truncated synced data", self.node));
@@ -146,55 +151,52 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Returns true if the unsynced records and the snapshot's rename have each taken effect completely or not at all.
-    fn is_valid_crash_outcome(&self, recovered: &Persistent) -> bool {
-        // The unsynced records are lost.
-        if self.equals_after_compaction(self.durable.clone(), recovered) {
+    /// Returns true if `state` is one of the four states that a crash may leave: the unsynced records are all lost or
+    /// have all survived, and in either case a new snapshot may have replaced the start of the log.
+    fn is_valid_crash_outcome(&self, state: &Persistent) -> bool {
+        if self.matches_with_or_without_snapshot(self.durable.clone(), state) {
             return true;
         }
 
-        // The unsynced records have all survived.
-        let mut state = self.durable.clone();
+        let mut with_unsynced_records = self.durable.clone();
         for record in &self.unsynced_records {
-            let apply_result = state.apply(record.clone());
+            let apply_result = with_unsynced_records.apply(record.clone());
             if apply_result.is_err() {
                 return false;
             }
         }
-        state == *recovered || self.equals_after_compaction(state, recovered)
+        self.matches_with_or_without_snapshot(with_unsynced_records, state)
     }
 
-    /// Compares `state` with `recovered`. If the recovered log starts at the newest snapshot, first removes the entries
-    /// that this snapshot covers from `state`.
-    fn equals_after_compaction(&self, mut state: Persistent, recovered: &Persistent) -> bool {
-        let starts_at_snapshot = self.newest_snapshot().is_some_and(|snapshot| snapshot.meta.last == recovered.base);
-        if starts_at_snapshot && state.has(recovered.base) {
-            state.compact(recovered.base, recovered.base_sum);
+    /// Returns true if `actual` equals `expected`, either as it is or without the entries of the newest snapshot.
+    fn matches_with_or_without_snapshot(&self, mut expected: Persistent, actual: &Persistent) -> bool {
+        if expected == *actual {
+            return true;
         }
-        state == *recovered
+
+        let starts_at_snapshot = self.newest_snapshot().is_some_and(|snapshot| snapshot.meta.last == actual.base);
+        if starts_at_snapshot && expected.has(actual.base) {
+            expected.compact(actual.base, actual.base_sum);
+        }
+        expected == *actual
     }
 }
 
-/// A copy of a disk whose last batch is damaged.
+/// A copy of a disk whose last batch is damaged. A *batch* is the records of one write.
 pub struct DamagedCopy {
     pub disk: SimDisk,
     /// The last committed entry of the original disk. The copy has lost it.
     pub last_lost: EntryId,
 }
 
-// Damage to synced data, for the tests in `damage.rs`.
+// Damage to synced data, which no crash can cause. The tests in `damage.rs` use it.
 impl SimDisk {
-    /// Copies this disk, and damages the copy's last batch by a bit flip or a truncation.
+    /// Returns a copy of this disk that has lost its last batch, and with it a committed entry. The node can notice the
+    /// loss, because it has also saved the id of that entry in the file `committed`.
     ///
-    /// Returns `None` unless all of these conditions hold:
-    /// - All writes are synced.
-    /// - The `committed` file is intact, and names the log's last entry.
-    /// - The last batch contains that entry, and changes neither the term nor the vote.
+    /// Returns `None` if the disk is not in a state in which the damage has just this effect.
     pub fn with_damaged_last_batch(&self, rng: &mut Random) -> Result<Option<DamagedCopy>, Failure> {
-        let Some(saved_commit) = self.saved_commit else { return Ok(None) };
-        let last_committed = saved_commit.last;
-        let is_synced = self.pending_records().next().is_none() && self.renamed_snapshot.is_none();
-        if !is_synced || self.damaged_committed_file.is_some() || last_committed != self.durable.last() {
+        if !self.is_synced_and_fully_committed() {
             return Ok(None);
         }
 
@@ -206,22 +208,37 @@ impl SimDisk {
 
         let mut damaged = self.clone();
         let Some(file) = damaged.log_files.last_mut() else { return Ok(None) };
-        let batch_len = file.synced_len - batch_start;
-        let offset = batch_start + rng.below(batch_len as u64) as usize;
-        if rng.one_in(2) {
-            file.bytes[offset] ^= 1 << rng.below(8);
-        } else {
-            file.bytes.truncate(offset);
-        }
-        file.synced_len = batch_start;
+        damage_last_batch(file, batch_start, rng);
         damaged.durable = damaged.read_files()?.recovered.log.persistent;
 
+        // Recovery has now shown what was in the batch. Use the copy only if it has lost an entry, but no term or vote.
         let has_kept_term = damaged.durable.current_term == self.durable.current_term;
         let has_kept_vote = damaged.durable.voted_for == self.durable.voted_for;
         if has_kept_term && has_kept_vote && damaged.missing_committed_entry().is_some() {
-            Ok(Some(DamagedCopy { disk: damaged, last_lost: last_committed }))
+            Ok(Some(DamagedCopy { disk: damaged, last_lost: self.durable.last() }))
         } else {
             Ok(None)
         }
     }
+
+    /// Returns true if all writes are synced, and the `committed` file is intact and names the log's last entry.
+    fn is_synced_and_fully_committed(&self) -> bool {
+        let is_synced = self.pending_records().next().is_none() && self.renamed_snapshot.is_none();
+        let names_last_entry = self.saved_commit.is_some_and(|commit| commit.last == self.durable.last());
+        is_synced && self.damaged_committed_file.is_none() && names_last_entry
+    }
+}
+
+/// Flips a bit in the batch that begins at `batch_start`, or cuts the file off within that batch.
+fn damage_last_batch(file: &mut LogFile, batch_start: usize, rng: &mut Random) {
+    let batch_len = file.synced_len - batch_start;
+    let offset = batch_start + rng.below(batch_len as u64) as usize;
+    if rng.one_in(2) {
+        file.bytes[offset] ^= 1 << rng.below(8);
+    } else {
+        file.bytes.truncate(offset);
+    }
+
+    // Recovery will drop the batch. Mark it as unsynced, or `repair_files` would report that as a bug.
+    file.synced_len = batch_start;
 }

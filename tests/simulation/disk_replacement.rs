@@ -1,18 +1,28 @@
 //! The faults that replace the disk of a simulated node, and the operator who repairs the cluster afterwards.
 //!
-//! Nodes *trust* only the disks that are registered in the log. A node with an unregistered disk is excluded until an
-//! operator *readmits* it. A node's *spare* disk is the disk of this cluster that was last removed from it. A *foreign*
-//! disk belongs to another cluster. A `node: usize` is an index into `World::nodes`.
+//! A node that loses its disk forgets its votes and its entries. So the nodes *trust* only the disks whose ids are
+//! registered in the log, and exclude a node with any other disk until an operator *readmits* it. The cluster is sure
+//! to survive the loss of only one disk at a time, so a fault that would lose a second one does nothing.
+//!
+//! A node can get three kinds of disk:
+//!
+//! - An empty disk.
+//! - A *foreign* disk, which belongs to another cluster.
+//! - Its *spare* disk: the disk of this cluster that was last removed from it.
+//!
+//! A `node: usize` is an index into `World::nodes`.
 
-use super::checker::CheckResult;
 use super::disk::SimDisk;
 use super::network::random_delay;
-use super::profile::MS;
+use super::profile::{MS, Micros};
 use super::world::{SimEvent, World};
 use crate::node::inbox::Incoming;
 use crate::raft::ready::Input;
 use crate::types::{DiskId, Persistent};
 use crate::wire::client::Request;
+
+/// The time between the operator's turns during the final liveness check, which has to wait for the readmissions.
+const FINAL_OPERATOR_INTERVAL: Micros = 20 * MS;
 
 impl World {
     /// Crashes the node and replaces its disk. The removed disk is kept, so that it can be put back.
@@ -25,6 +35,8 @@ impl World {
             peer.push_to_inbox(Incoming::Input(Input::HungUp { peer: crashed_id }));
         }
 
+        // An entry on a removed disk still counts towards a majority, so the checker keeps the disk's contents. A
+        // foreign disk has none of this cluster's entries.
         let removed = std::mem::replace(&mut self.disks[node], disk);
         if removed.is_foreign {
             self.checker.disk_tracker.record_removal(removed.id, Persistent::default());
@@ -42,7 +54,7 @@ impl World {
         self.replace_disk(node, empty_disk, "its disk is wiped");
     }
 
-    /// Wipes a random node's disk if that is safe: either all disks are trusted, or only this node's disk is untrusted.
+    /// Wipes a random node's disk, if the cluster can survive that.
     pub fn wipe_random_node(&mut self) {
         let node = self.random_node();
         if self.nodes.len() <= 2 {
@@ -50,8 +62,10 @@ impl World {
             return;
         }
 
-        let is_already_lost = self.is_only_untrusted_node(node) && !self.disks[node].is_foreign;
-        if is_already_lost || self.can_cluster_lose_disk() {
+        // If only this node has lost its disk, wiping the replacement loses nothing more. A node with a foreign disk is
+        // untrusted too, but it has lost nothing yet: it would get its spare disk back.
+        let has_already_lost_disk = self.is_only_untrusted_node(node) && !self.disks[node].is_foreign;
+        if has_already_lost_disk || self.is_cluster_ready_for_disk_loss() {
             self.wipe_disk(node);
         }
     }
@@ -60,8 +74,9 @@ impl World {
     pub fn swap_in_random_spare_disk(&mut self) {
         let node = self.random_node();
 
-        // Removing the current disk is equivalent to losing it, so it must be safe to lose.
-        let is_safe = self.is_only_untrusted_node(node) || self.can_cluster_lose_disk();
+        // Removing the current disk is equivalent to losing it, so it must be safe to lose. Unlike a wipe, a swap is
+        // safe for a node with a foreign disk: it returns the disk that the foreign one has replaced.
+        let is_safe = self.is_only_untrusted_node(node) || self.is_cluster_ready_for_disk_loss();
         if !is_safe {
             return;
         }
@@ -75,24 +90,26 @@ impl World {
         self.checker.disk_tracker.untrusted_nodes(&self.disks) == [node]
     }
 
-    fn can_cluster_lose_disk(&self) -> bool {
+    fn is_cluster_ready_for_disk_loss(&self) -> bool {
         let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
         self.are_ready_for_disk_loss(&all_nodes)
     }
 
-    /// Returns true if the cluster tolerates the loss of any one disk, by the conditions in `client/docs/data.md`. Each
-    /// node in `node_indexes` must trust all current disks, and must have lost no committed entry. No readmission may
-    /// be pending.
+    /// Returns true if the given nodes are ready for the loss of any one disk of the cluster. These are the conditions
+    /// that `client/docs/data.md` gives to operators:
+    /// - Each of the nodes has registered all current disks.
+    /// - None of them has lost a committed entry.
+    /// - No readmission is under way.
     pub fn are_ready_for_disk_loss(&self, node_indexes: &[usize]) -> bool {
-        let is_intact = |disk: &SimDisk| disk.trusts_all(&self.disks) && disk.missing_committed_entry().is_none();
-        node_indexes.iter().all(|node| is_intact(&self.disks[*node])) && !self.has_pending_readmit()
+        let is_ready =
+            |disk: &SimDisk| disk.agrees_on_registrations(&self.disks) && disk.missing_committed_entry().is_none();
+        node_indexes.iter().all(|node| is_ready(&self.disks[*node])) && !self.has_pending_readmit()
     }
 }
 
 // Foreign disks.
 impl World {
-    /// Restarts a random node with a foreign disk. If some node already has a foreign disk, restores that node's own
-    /// disk instead.
+    /// Restarts a random node with a foreign disk. If some node already has a foreign disk, removes that disk instead.
     pub fn toggle_foreign_disk(&mut self) {
         let had_foreign_disk = self.remove_one_foreign_disk();
         if had_foreign_disk || self.nodes.len() == 1 {
@@ -103,8 +120,8 @@ impl World {
         self.insert_foreign_disk(node);
     }
 
-    /// Restarts some of the nodes, perhaps a majority, with foreign disks. If some node already has a foreign disk,
-    /// restores that node's own disk instead.
+    /// Like `toggle_foreign_disk`, but inserts foreign disks into a random set of nodes, perhaps a majority. Two
+    /// clusters then exchange messages.
     ///
     /// Inserts no disks until all nodes have a cluster id, because a node without one may legitimately join the other
     /// cluster.
@@ -131,16 +148,19 @@ impl World {
     }
 
     fn insert_foreign_disk(&mut self, node: usize) {
+        // The world starts with one foreign disk per node, and `replace_disk` returns it to its place after use.
         if let Some(foreign_disk) = self.foreign_disks[node].take() {
             self.replace_disk(node, foreign_disk, "a foreign disk is inserted");
         }
     }
 
-    /// Finds a node with a foreign disk, and restores its own disk. Returns false if no node has a foreign disk.
+    /// Finds a node with a foreign disk, and gives it its spare disk. Returns false if no node has a foreign disk.
     pub fn remove_one_foreign_disk(&mut self) -> bool {
         let Some(node) = self.disks.iter().position(|disk| disk.is_foreign) else { return false };
-        if let Some(own_disk) = self.spare_disks[node].take() {
-            self.replace_disk(node, own_disk, "its own disk is put back");
+
+        // The node has a spare disk: the one that the foreign disk has replaced.
+        if let Some(spare_disk) = self.spare_disks[node].take() {
+            self.replace_disk(node, spare_disk, "its own disk is put back");
         }
         true
     }
@@ -149,13 +169,14 @@ impl World {
 // The operator.
 impl World {
     /// Requests the readmission of each node with an untrusted disk, and schedules the operator's next turn.
-    pub fn run_operator(&mut self) -> CheckResult {
-        let next_turn_in = if self.workload.stopped { 20 * MS } else { self.random_fault_duration() };
+    pub fn run_operator(&mut self) {
+        let next_turn_in = if self.workload.stopped { FINAL_OPERATOR_INTERVAL } else { self.random_fault_duration() };
         self.schedule(next_turn_in, SimEvent::RunOperator);
 
         for untrusted_node in self.checker.disk_tracker.untrusted_nodes(&self.disks) {
             let recipient = self.choose_readmit_recipient();
             if self.disks[recipient].is_foreign {
+                // That node belongs to another cluster. Try again in the next turn.
                 continue;
             }
 
@@ -167,14 +188,16 @@ impl World {
             let network_delay = random_delay(&self.profile, &mut self.rng);
             self.schedule(network_delay, SimEvent::Request { node: recipient, token, request });
         }
-        Ok(())
     }
 
-    /// Returns the leader, or a random node if there is none. While the workload runs, sometimes returns the first node
-    /// instead.
+    /// Usually returns the leader, or a random node if there is none.
     fn choose_readmit_recipient(&mut self) -> usize {
         let random_node = self.random_node();
-        if random_node == 0 && !self.workload.stopped {
+
+        // Once in `nodes.len()` times, ignore who leads, so that some requests reach a follower. Do not waste a turn
+        // like this during the final liveness check, for which the workload has stopped.
+        let ignores_leader = random_node == 0 && !self.workload.stopped;
+        if ignores_leader {
             return random_node;
         }
         self.leader().unwrap_or(random_node)

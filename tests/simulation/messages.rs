@@ -1,16 +1,17 @@
 //! Carries the messages between simulated nodes: checks and encodes each message, and later decodes and delivers it.
 //! `network.rs` decides whether and when it arrives.
 //!
-//! A node given as a `usize` is an index into `World::nodes`. Each disk has a fixed id, which shows whether a node's
-//! disk has been replaced. A `Hello` is the handshake in which a node tells its peers its own id and its disk's id.
+//! A fault can replace a node's disk while a message is in flight. So a packet carries a `Hello`, the handshake with
+//! which a real node opens a connection: it has the ids of the sender and of its disk.
+//!
+//! A node given as a `usize` is an index into `World::nodes`.
 
 use std::rc::Rc;
 
 use crate::node::inbox::Incoming;
-use crate::raft::Raft;
 use crate::raft::ready::Input;
 use crate::types::message::{Body, Kind, Message};
-use crate::types::{DiskId, EntryId, Hello, NodeId, Role};
+use crate::types::{DiskId, EntryId, Hello, NodeId};
 use crate::wire::{self, peer};
 
 use super::checker::{CheckResult, fail};
@@ -22,34 +23,28 @@ use super::world::{SimEvent, World};
 pub struct Packet {
     pub from: Hello,
     /// If set, the packet is delivered only if the receiver still has this disk.
-    target_disk: Option<DiskId>,
+    requester_disk: Option<DiskId>,
     line: Rc<str>,
 }
 
 impl World {
     /// Checks and transmits a message.
     ///
-    /// If the message is a reply, it is delivered only if the receiver still has `target_disk`. Otherwise a node could
-    /// request a vote, lose its disk, and then be elected by the late reply. In production this cannot happen, because
-    /// the reply is lost with the closed connection.
+    /// `requester_disk` matters only for a reply. It is the disk that the receiver had when it asked, and the reply is
+    /// dropped if that disk has been replaced. Without this rule, a node could request a vote, lose its disk, and then
+    /// be elected by the late reply. In production, the reply is lost with the closed connection.
     pub fn send_message(
         &mut self,
         from: usize,
         to: NodeId,
         message: &Message,
-        target_disk: Option<DiskId>,
+        requester_disk: Option<DiskId>,
     ) -> CheckResult {
-        if self.disks[from].is_checkable() {
-            let role = self.nodes[from].raft().map_or(Role::Follower, Raft::role);
-            self.checker.check_and_record_sent_message(self.nodes[from].id, to, message, role, &self.disks)?;
-        }
-        if self.disks[from].is_from_backup {
-            self.check_ack_after_restore(from, to, message)?;
-        }
+        self.check_sent_message(from, to, message)?;
 
         let is_reply = message.body.kind() == Kind::Answer;
-        let target_disk = if is_reply { target_disk } else { None };
-        self.transmit(from, to, message, target_disk)?;
+        let requester_disk = if is_reply { requester_disk } else { None };
+        self.transmit(from, to, message, requester_disk)?;
 
         if chance_per_mille(&mut self.rng, self.profile.extra_append_rate)
             && let Some(extra) = self.random_append_entries(from, message)
@@ -59,8 +54,27 @@ impl World {
         Ok(())
     }
 
+    /// Checks a message against the cluster's history. The checker does not know the history of a disk from a backup,
+    /// which has a simpler check (`copies.rs`), or of a disk from another cluster, which has none.
+    fn check_sent_message(&mut self, from: usize, to: NodeId, message: &Message) -> CheckResult {
+        if self.disks[from].is_checkable() {
+            let role = self.nodes[from].raft().expect("only a running node sends messages").role();
+            self.checker.check_and_record_sent_message(self.nodes[from].id, to, message, role, &self.disks)?;
+        }
+        if self.disks[from].is_from_backup {
+            self.check_ack_after_restore(from, to, message)?;
+        }
+        Ok(())
+    }
+
     /// Encodes a message and schedules its delivery. The network may drop or duplicate it.
-    pub fn transmit(&mut self, from: usize, to: NodeId, message: &Message, target_disk: Option<DiskId>) -> CheckResult {
+    pub fn transmit(
+        &mut self,
+        from: usize,
+        to: NodeId,
+        message: &Message,
+        requester_disk: Option<DiskId>,
+    ) -> CheckResult {
         let sender = self.nodes[from].id;
         let link = self.network.link_index(sender, to);
         let delivery_delays = self.network.delivery_delays(link, self.now, &self.profile, &mut self.rng);
@@ -68,12 +82,13 @@ impl World {
         self.encode_buffer.clear();
         peer::encode(message, &mut self.encode_buffer);
         if self.encode_buffer.len() >= wire::MAX_LINE_BYTES {
+            // The receiver's buffer for one line is bounded, and this line would not fit.
             return fail("bounded queues", format!("{sender} sends a line of {} bytes", self.encode_buffer.len()));
         }
         let line: Rc<str> = Rc::from(self.encode_buffer.as_str());
 
         for network_delay in delivery_delays {
-            let packet = Packet { from: self.disks[from].hello(), target_disk, line: line.clone() };
+            let packet = Packet { from: self.disks[from].hello(), requester_disk, line: line.clone() };
             self.schedule(network_delay, SimEvent::DeliverPacket { to: to_node_index(to), packet });
         }
         Ok(())
@@ -92,15 +107,24 @@ impl World {
         let entry_count = self.rng.below(last_index.min(4) + 1);
         let prev_index = last_index - entry_count;
 
+        // Take the entries from the sender's disk, because the log in its memory may be ahead of the simulated time.
         let disk = &self.disks[from];
-        let prev = if prev_index == 0 { EntryId::ZERO } else { disk.durable_or_pending_entry(prev_index)?.id };
-        let mut entries = Vec::new();
+        let new_prev = if prev_index == 0 { EntryId::ZERO } else { disk.durable_or_pending_entry(prev_index)?.id };
+        let mut new_entries = Vec::new();
         for index in prev_index + 1..=last_index {
-            entries.push(disk.durable_or_pending_entry(index)?.clone());
+            new_entries.push(disk.durable_or_pending_entry(index)?.clone());
         }
 
-        let sum = disk.checksum(prev_index);
-        let body = Body::AppendEntries { prev, commit: *commit, heartbeat: false, round: 0, entries, sum };
+        let body = Body::AppendEntries {
+            prev: new_prev,
+            entries: new_entries,
+            commit: *commit,
+            heartbeat: false,
+            // Two extensions of the paper. The leader confirms reads in numbered rounds, and this message is part of
+            // none. `sum` is the checksum of the log up to `prev`.
+            round: 0,
+            sum: disk.checksum(prev_index),
+        };
         Some(Message { term: message.term, body })
     }
 
@@ -108,10 +132,11 @@ impl World {
     pub fn on_packet(&mut self, to: usize, packet: Packet) -> CheckResult {
         let sender = packet.from.node;
         let link = self.network.link_index(sender, self.nodes[to].id);
+        // `delivery_delays` has counted the packet as in flight.
         self.network.in_flight[link] -= 1;
 
-        let has_target_disk = packet.target_disk.is_none_or(|disk| disk == self.disks[to].id);
-        if !self.nodes[to].is_up() || !has_target_disk {
+        let is_for_current_disk = packet.requester_disk.is_none_or(|disk| disk == self.disks[to].id);
+        if !self.nodes[to].is_up() || !is_for_current_disk {
             return Ok(());
         }
 
@@ -123,8 +148,9 @@ impl World {
         };
         let item = Incoming::Input(Input::Message { from: packet.from, message });
 
-        // If the sender has lost its disk since it sent the message, then its old process has ended. Deliver the
-        // message, and then report that the connection has closed.
+        // If the sender has lost its disk since it sent the message, then its old process has ended. A real receiver
+        // would read the message, and then find the connection closed. `push_to_inbox` queues both inputs even if the
+        // inbox is full, where `deliver` would drop them.
         let has_sender_lost_disk = self.disks[to_node_index(sender)].id != packet.from.disk.id;
         if has_sender_lost_disk {
             self.nodes[to].push_to_inbox(item);

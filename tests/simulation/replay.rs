@@ -1,32 +1,35 @@
-//! Replays the recorded I/O operations of a node in simulated time, and checks each operation.
+//! Performs the recorded I/O of a node in simulated time, and checks each operation.
 //!
-//! An iteration of a node's main loop first runs to its end at once, while `io.rs` records its I/O. The node's
-//! in-memory state is therefore ahead of the simulated time until the replay has finished.
+//! A node must be able to crash between any two I/O calls, and other nodes must run while it waits for its disk. So an
+//! iteration of its main loop first runs to its end at once, and `io.rs` only records the calls. This module then
+//! *replays* them one by one. Until it has finished, the node's memory is ahead of the simulated time.
 //!
-//! The checker tracks the history of one cluster, so it skips two kinds of disk: a *foreign* disk, which belongs to
-//! another cluster, and a disk that was restored from a backup. All other disks are *checkable*.
+//! The checker compares a node with the history of the cluster. That works only if the node's disk is *checkable*,
+//! which two kinds of disk are not:
 //!
-//! A node's *store* is its state machine. Its *identity* is the cluster id, and the disk id that is registered for each
-//! node.
+//! - A *foreign* disk belongs to another cluster. The node's log output and its clients' results are dropped.
+//! - A disk *from a backup* has lost part of the history. `copies.rs` has separate checks for it.
 
 use super::checker::{CheckResult, fail};
 use super::copies::SavedCommitTerm;
 use super::io::Operation;
-use super::profile::{chance_per_mille, to_production_time};
+use super::profile::{Micros, chance_per_mille, to_production_time};
 use super::workload::lacks_store_result;
-use super::world::{NodeTask, World};
+use super::world::{NodeTask, ReplyTo, World};
 use crate::disk::LogEnd;
 use crate::event::{Event, EventKind};
 use crate::node::raft_loop::replica::Replica;
-use crate::types::Record;
+use crate::types::{Index, Record};
+use crate::wire::client::Answer;
 
 impl World {
     /// Performs the node's recorded operations in order, until an operation blocks or the node crashes.
     pub fn replay_io(&mut self, node_index: usize) -> CheckResult {
         while let Some(operation) = self.take_next_operation(node_index) {
-            let is_io_call =
-                !matches!(operation, Operation::EndOfStep | Operation::SetSyncStatus(_) | Operation::ClearSyncStatus);
-            if is_io_call && chance_per_mille(&mut self.rng, self.profile.mid_iteration_crash_rate) {
+            // A marker sends and writes nothing, so it needs no crash point of its own.
+            let is_marker =
+                matches!(operation, Operation::EndOfStep | Operation::SetSyncStatus(_) | Operation::ClearSyncStatus);
+            if !is_marker && chance_per_mille(&mut self.rng, self.profile.mid_iteration_crash_rate) {
                 self.crash(node_index, "killed between two operations");
                 return Ok(());
             }
@@ -37,7 +40,7 @@ impl World {
             }
         }
 
-        self.check_in_memory_state(node_index)
+        self.finish_replay(node_index)
     }
 
     fn take_next_operation(&mut self, node_index: usize) -> Option<Operation> {
@@ -49,39 +52,64 @@ impl World {
         let disk = &mut self.disks[node_index];
 
         match operation {
-            Operation::Send { to, message, target_disk } => self.send_message(node_index, to, &message, target_disk)?,
-            // Drop results that come from another cluster's data, because the checker cannot validate them.
-            Operation::Reply { reply_lines, .. } if disk.is_foreign && !reply_lines.iter().all(lacks_store_result) => {}
-            Operation::Reply { to, reply_lines } => self.send_reply(to, reply_lines),
-            Operation::Print(_) if disk.is_foreign => {}
-            Operation::Print(event) => self.check_and_trace_event(node_index, event)?,
+            // Output to peers, clients and the terminal.
+            Operation::Send { to, message, requester_disk } => {
+                self.send_message(node_index, to, &message, requester_disk)?;
+            }
+            Operation::Reply { to, reply_lines } => self.replay_reply(node_index, to, reply_lines),
+            Operation::Print(event) => self.replay_print(node_index, event)?,
+
+            // Changes to the files. They are not durable yet.
+            Operation::Write { records, .. } => self.check_and_write(node_index, &records)?,
+            Operation::Rotate { opening_records } => disk.rotate(opening_records)?,
+            Operation::RenameSnapshot(snapshot) => disk.rename_snapshot(snapshot),
+
+            // A sync is two operations: the `Wait` takes its time, and the next operation makes the change durable.
+            Operation::Wait(duration) => self.block_for_sync(node_index, duration),
+            Operation::Sync => disk.sync()?,
+            Operation::SyncDirectory => disk.sync_directory(&mut self.rng)?,
+
+            // A blocked loop cannot answer `status` requests, so it leaves an answer for the duration of the sync.
             Operation::SetSyncStatus(status) => node.sync.begin(to_production_time(self.now), *status),
             Operation::ClearSyncStatus => {
                 node.sync.end(to_production_time(self.now));
             }
-            Operation::EndOfStep | Operation::Wait(0) => {}
-            Operation::Write { records, .. } => self.check_and_write(node_index, &records)?,
-            Operation::Rotate { opening_records } => disk.rotate(opening_records)?,
-            Operation::Wait(duration) => {
-                node.is_blocked = true;
-                self.schedule_task(duration, node_index, NodeTask::FinishSync);
-            }
-            Operation::Sync => disk.sync()?,
+
+            // The `committed` file, in which a node saves its last committed entry.
             Operation::SaveCommit(log_end) => self.save_commit(node_index, log_end)?,
             Operation::SaveCommitFailed(log_end) => disk.failed_commit_save = Some(log_end),
-            Operation::RenameSnapshot(snapshot) => disk.rename_snapshot(snapshot),
-            Operation::SyncDirectory => disk.sync_directory(&mut self.rng)?,
+
+            // Jobs for the background threads (`snapshots.rs`).
             Operation::WriteSnapshot(snapshot) => self.start_writing_snapshot(node_index, snapshot)?,
-            Operation::VerifySnapshot => self.verify_snapshot(node_index),
+            Operation::VerifySnapshot => self.queue_verification_result(node_index),
             Operation::SendChunk(chunk) => self.schedule_send_chunk(node_index, chunk),
             Operation::StoreChunk(chunk) => self.schedule_store_chunk(node_index, chunk),
+
+            Operation::EndOfStep => {}
             Operation::Exit => self.crash(node_index, "its disk has failed"),
         }
         Ok(())
     }
 
-    /// Writes the disk's next queued batch, which consists of `records`.
+    fn replay_reply(&mut self, node_index: usize, to: ReplyTo, reply_lines: Vec<Answer>) {
+        // The checker cannot validate a result that comes from another cluster's data. A refusal can still be sent.
+        let has_foreign_result = self.disks[node_index].is_foreign && !reply_lines.iter().all(lacks_store_result);
+        if !has_foreign_result {
+            self.send_reply(to, reply_lines);
+        }
+    }
+
+    /// Interrupts the replay. It continues when the task `FinishSync` runs.
+    fn block_for_sync(&mut self, node_index: usize, duration: Micros) {
+        if duration > 0 {
+            self.nodes[node_index].is_blocked = true;
+            self.schedule_task(duration, node_index, NodeTask::FinishSync);
+        }
+    }
+
+    /// Writes `records` to the log. `start_replay` has already queued them as the disk's next batch.
     fn check_and_write(&mut self, node_index: usize, records: &[Record]) -> CheckResult {
+        // An `Identity` record changes the cluster id, or the disk id that the node expects of each member.
         if self.disks[node_index].is_checkable()
             && let Some(raft) = self.nodes[node_index].raft()
         {
@@ -96,7 +124,7 @@ impl World {
         Ok(())
     }
 
-    /// Simulates a successful write of the `committed` file, in which a node saves its last committed entry.
+    /// Simulates a successful write of the `committed` file.
     fn save_commit(&mut self, node_index: usize, log_end: LogEnd) -> CheckResult {
         let disk = &mut self.disks[node_index];
         disk.saved_commit = Some(log_end);
@@ -104,6 +132,7 @@ impl World {
         disk.failed_commit_save = None;
 
         if disk.is_from_backup {
+            // `copies.rs` expects a write to survive only if a majority has saved a commit of the write's term.
             self.saved_commit_terms.insert(SavedCommitTerm { term: log_end.last.term, node_index });
         }
         if disk.is_checkable()
@@ -115,10 +144,15 @@ impl World {
     }
 
     /// Checks a line of the node's log output. The line is traced even if a check fails, so that the report shows it.
-    fn check_and_trace_event(&mut self, node_index: usize, event: Event) -> CheckResult {
+    fn replay_print(&mut self, node_index: usize, event: Event) -> CheckResult {
+        if self.disks[node_index].is_foreign {
+            return Ok(());
+        }
+
         let commit_result = self.check_commit_line(node_index, &event);
         self.track_applied_index(node_index, &event);
         let event_result = if self.disks[node_index].is_from_backup {
+            // Backups of different ages may contradict each other. A node may report that, but not again and again.
             self.check_conflict_logged_once(node_index, &event)
         } else {
             self.checker.check_and_record_event(&event)
@@ -132,20 +166,23 @@ impl World {
     fn check_commit_line(&mut self, node_index: usize, event: &Event) -> CheckResult {
         let EventKind::Commit { span } = &event.fact else { return Ok(()) };
         let Some(raft) = self.nodes[node_index].raft() else { return Ok(()) };
-        if self.disks[node_index].is_from_backup {
+        if !self.disks[node_index].is_checkable() {
             return Ok(());
         }
         self.checker.check_and_record_logged_commit(raft, span, &self.disks)
     }
 
-    /// Advances `applied` by the node's log output, because its store is ahead of the simulated time.
+    /// Sets `applied` from a line that the node prints. The *store*, which is the node's state machine, cannot tell the
+    /// value during a replay: it has already applied the entries of the whole iteration.
     fn track_applied_index(&mut self, node_index: usize, event: &Event) {
         let node = &mut self.nodes[node_index];
         match &event.fact {
-            // A node prints the COMMIT line just before it applies the entries and replies to the clients.
+            // A node prints the COMMIT line just before it applies the entries and replies to the clients. But the
+            // entries that it loaded at startup share one line, and applying them can take several iterations.
             EventKind::Commit { span } if node.is_up() => {
                 node.applied = span.last.index.min(node.store().last_applied());
             }
+            // The node has loaded a snapshot from the leader.
             EventKind::Installed { last, .. } => {
                 node.applied = last.index;
                 node.is_store_checked = false;
@@ -154,19 +191,29 @@ impl World {
         }
     }
 
-    /// Checks the node's in-memory state. Call this only after a replay, when the simulated time has caught up.
-    fn check_in_memory_state(&mut self, node_index: usize) -> CheckResult {
+    /// Runs after the last operation. The simulated time has now caught up with the node's memory.
+    fn finish_replay(&mut self, node_index: usize) -> CheckResult {
+        let node = &mut self.nodes[node_index];
+        if !node.is_up() {
+            return Ok(());
+        }
+
+        let previously_applied = node.applied;
+        node.applied = node.store().last_applied();
+
+        if self.disks[node_index].is_checkable() && self.checker.is_white_box() {
+            self.check_in_memory_state(node_index, previously_applied)?;
+        }
+        Ok(())
+    }
+
+    fn check_in_memory_state(&mut self, node_index: usize, previously_applied: Index) -> CheckResult {
         let node = &mut self.nodes[node_index];
         let disk = &self.disks[node_index];
         let Some(process) = &node.process else { return Ok(()) };
         let Replica { raft, store, io, .. } = &process.replica;
 
-        let previously_applied = node.applied;
-        node.applied = store.last_applied();
-        if !disk.is_checkable() || !self.checker.is_white_box() {
-            return Ok(());
-        }
-
+        // A node never goes back, and applies only committed entries.
         let committed_count = self.checker.committed_log.len() as u64;
         if !(previously_applied..=committed_count).contains(&node.applied) {
             let details =
@@ -180,8 +227,9 @@ impl World {
             self.checker.check_store(node.id, store)?;
         }
 
+        // The node's *identity* is the cluster id and the disk id of each member. It must follow from the committed
+        // log, and `hello`, with which the node introduces itself to its peers, must match the identity on its disk.
         self.checker.check_identity(node.id, node.applied, raft.identity())?;
-        // The handshake that the node sends to its peers must match the identity on its disk.
         if io.hello != Some(disk.hello()) {
             return fail("identity follows the log", format!("{:?} differs from {:?}", io.hello, disk.hello()));
         }

@@ -3,6 +3,9 @@
 //! A *chunk* is the part of a snapshot file that one InstallSnapshot message carries (§7). Most jobs take two
 //! functions. The first one runs when the node's main loop starts the job, and schedules a `NodeTask` after a random
 //! delay. The second one runs that task, and does the work.
+//!
+//! A thread reports to the main loop through the node's inbox, and `poll_node` then lets the loop run. A simulated
+//! failure of a job is such a report. A `Failure`, in contrast, means that the simulation has found a bug.
 
 use super::checker::{CheckResult, Failure, fail};
 use super::disk::SnapshotFile;
@@ -15,6 +18,9 @@ use crate::raft::ready::Input;
 use crate::store::snapshot;
 use crate::types::SnapshotMeta;
 use crate::types::message::{Body, Message, SendChunk, StoreChunk};
+
+/// What a thread puts into the inbox of the node's main loop.
+type Report = Item<SimIo>;
 
 /// The state of a node's snapshot threads. It is lost in a crash.
 #[derive(Default)]
@@ -33,9 +39,7 @@ struct PartialSnapshot {
 
 impl World {
     pub fn start_writing_snapshot(&mut self, node_index: usize, snapshot: SnapshotFile) -> CheckResult {
-        if self.disks[node_index].is_checkable() {
-            self.checker.check_snapshot(self.nodes[node_index].id, snapshot.meta)?;
-        }
+        self.check_snapshot_against_history(node_index, snapshot.meta)?;
         let delay = between(&mut self.rng, self.profile.snapshot_time);
         self.schedule_task(delay, node_index, NodeTask::FinishSnapshot(snapshot));
         Ok(())
@@ -49,8 +53,9 @@ impl World {
         self.poll_node(node_index)
     }
 
-    /// Simulates the node's check of its snapshot file. The check randomly reports corruption.
-    pub fn verify_snapshot(&mut self, node_index: usize) {
+    /// Simulates the node's check of its snapshot file. The check takes no time, and randomly reports corruption.
+    /// This runs in the middle of the node's recorded I/O, so the loop sees the report only in its next iteration.
+    pub fn queue_verification_result(&mut self, node_index: usize) {
         let is_corrupt = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_corrupt { Err("simulated".into()) } else { Ok(()) };
         self.nodes[node_index].push_to_inbox(SnapshotResult::Verified(result).into());
@@ -66,7 +71,7 @@ impl World {
 
     /// Reads a chunk from the snapshot file and sends it, unless the snapshot has been replaced.
     pub fn send_chunk(&mut self, node_index: usize, chunk: SendChunk) -> CheckResult {
-        let SendChunk { to, term, meta, offset, bytes } = chunk;
+        let SendChunk { to, term, meta, offset, bytes: max_chunk_len } = chunk;
         let Some(file) = self.disks[node_index].newest_snapshot() else { return Ok(()) };
         if file.meta != meta {
             return Ok(());
@@ -76,14 +81,15 @@ impl World {
         }
 
         let start = offset as usize;
-        let mut end = file.text.len().min(start + bytes);
+        let mut end = file.text.len().min(start + max_chunk_len);
         while !file.text.is_char_boundary(end) {
             end -= 1;
         }
 
         let data = file.text[start..end].into();
         let message = Message { term, body: Body::InstallSnapshot { meta, offset, data } };
-        self.transmit(node_index, to, &message, None)
+        let requester_disk = None;
+        self.transmit(node_index, to, &message, requester_disk)
     }
 
     /// Schedules the storing of a received chunk. One thread stores all chunks, so each waits for the previous chunk.
@@ -102,8 +108,8 @@ impl World {
         self.poll_node(node_index)
     }
 
-    /// Appends the chunk to the snapshot that is being received. Returns the report for the main loop.
-    fn append_chunk(&mut self, node_index: usize, chunk: StoreChunk) -> Result<Item<SimIo>, Failure> {
+    /// Appends the chunk to the snapshot that is being received.
+    fn append_chunk(&mut self, node_index: usize, chunk: StoreChunk) -> Result<Report, Failure> {
         let StoreChunk { meta, offset, data } = chunk;
         let threads = &mut self.nodes[node_index].snapshot_threads;
         if offset == 0 {
@@ -125,29 +131,32 @@ impl World {
         self.finish_receiving(node_index, meta, partial.text)
     }
 
-    /// Verifies a snapshot whose last chunk has arrived, which randomly fails. Returns the report for the main loop.
-    fn finish_receiving(
-        &mut self,
-        node_index: usize,
-        meta: SnapshotMeta,
-        text: String,
-    ) -> Result<Item<SimIo>, Failure> {
+    /// Verifies a snapshot whose last chunk has arrived, which randomly fails.
+    fn finish_receiving(&mut self, node_index: usize, meta: SnapshotMeta, text: String) -> Result<Report, Failure> {
         if chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate) {
             return Ok(snapshot_broken(meta, "simulated"));
         }
 
+        self.check_snapshot_against_history(node_index, meta)?;
+
         let id = self.nodes[node_index].id;
-        if self.disks[node_index].is_checkable() {
-            self.checker.check_snapshot(id, meta)?;
-        }
-        let store = match snapshot::read(&mut text.as_bytes()) {
-            Ok((parsed_meta, store)) if parsed_meta == meta => store,
+        let state_machine = match snapshot::read(&mut text.as_bytes()) {
+            Ok((parsed_meta, state_machine)) if parsed_meta == meta => state_machine,
             other => return fail("chunks", format!("{id} has assembled an invalid snapshot: {other:?}")),
         };
-        Ok(SnapshotResult::Received(meta, Ok(ReceivedSnapshot { meta, text, store })).into())
+        let snapshot = ReceivedSnapshot { meta, text, store: state_machine };
+        Ok(SnapshotResult::Received(meta, Ok(snapshot)).into())
+    }
+
+    /// Skips a node whose disk is from a backup or from another cluster, because the checker does not know its history.
+    fn check_snapshot_against_history(&mut self, node_index: usize, meta: SnapshotMeta) -> CheckResult {
+        if self.disks[node_index].is_checkable() {
+            self.checker.check_snapshot(self.nodes[node_index].id, meta)?;
+        }
+        Ok(())
     }
 }
 
-fn snapshot_broken(meta: SnapshotMeta, reason: &str) -> Item<SimIo> {
+fn snapshot_broken(meta: SnapshotMeta, reason: &str) -> Report {
     Incoming::Input(Input::SnapshotBroken { meta, why: reason.to_owned() })
 }
