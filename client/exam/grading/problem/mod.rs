@@ -1,0 +1,103 @@
+//! Explains why something that a check expects has not happened. "No leader was elected" does not tell a student what
+//! to fix. So this module goes through the steps of the protocol in order, and finds the first one that the recorded
+//! calls show to be missing or broken:
+//!
+//! 1. `nodes`: The nodes keep running, and their methods return an answer in time.
+//! 2. `election`: A candidate requests votes, gets one, and leads.
+//! 3. `heartbeats`: The leader sends heartbeats, they prevent new elections, and it stays the leader.
+//! 4. `replication`: The leader takes a string from the client and sends it, and a follower accepts it.
+//!
+//! Each text states only what was recorded. Guesses about the student's code belong in the hints, as questions.
+
+mod election;
+mod heartbeats;
+mod nodes;
+mod reasons;
+mod replication;
+mod run;
+
+use raft_lab::types::NodeId;
+
+use crate::exam::student::history::RecordedCall;
+use crate::exam::student::rules::{EvidenceLine, RULE_RETURN_VALUE};
+use crate::exam::student::world::World;
+use run::Run;
+
+pub use election::{RULE_BECOME_LEADER, RULE_ONE_VOTER_SUFFICES};
+pub use heartbeats::RULE_STABLE_LEADER;
+pub use reasons::RULE_TOLERATE_CRASHES;
+pub use replication::RULE_ONE_FOLLOWER_SUFFICES;
+
+/// A step of the protocol that is missing or broken.
+#[derive(Clone, Debug)]
+pub struct Problem {
+    /// The violated requirement of the assignment, and a hint. One of the `RULE_…` texts.
+    pub rule: &'static str,
+    /// What was recorded, such as `node_2 gets a vote, but does not lead`.
+    pub text: String,
+    /// Distinguishes problems with the same rule: the exception with its line, or the method that failed. Often empty.
+    detail: String,
+    /// The recorded calls and output lines that show the problem.
+    pub evidence: Vec<EvidenceLine>,
+    /// The node whose step is missing, if only one node could have taken it.
+    pub node: Option<NodeId>,
+}
+
+impl Problem {
+    fn new(rule: &'static str, text: impl Into<String>, evidence: impl IntoIterator<Item = EvidenceLine>) -> Problem {
+        Problem { rule, text: text.into(), detail: String::new(), evidence: Vec::from_iter(evidence), node: None }
+    }
+
+    /// Returns the first problem of the run so far, if there is one.
+    pub fn find(world: &World) -> Option<Problem> {
+        let run = Run { history: &world.history, since: world.history.last_disruption_at, now: world.now() };
+        if let Some(problem) = nodes::find_problem(&run) {
+            return Some(problem);
+        }
+        if !run.has_recent_leader() {
+            return election::find_problem(&run);
+        }
+        if let Some(problem) = heartbeats::find_problem(&run) {
+            return Some(problem);
+        }
+        replication::find_problem(&run)
+    }
+
+    /// Returns the problem of a call that was answered with an error, or `None` for any other call.
+    pub fn of_call(call: &RecordedCall) -> Option<Problem> {
+        let text = call.exception_message()?;
+        let (rule, detail) = match call.exception_summary() {
+            Some(summary) => (reasons::rule_for_exception(&summary), summary),
+            // The error comes from the XML-RPC server, and not from a line of the student's code. For example, the
+            // method has returned None, which the server cannot send.
+            None => (RULE_RETURN_VALUE, call.request.method.clone()),
+        };
+        Some(Problem { rule, text, detail, evidence: vec![call.evidence_line("")], node: Some(call.to) })
+    }
+
+    pub fn cause(&self) -> Cause<'_> {
+        Cause { rule: self.rule, detail: &self.detail }
+    }
+}
+
+/// Identifies a [`Problem`] across checks, in which it may affect different nodes at different times.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Cause<'a> {
+    pub rule: &'static str,
+    pub detail: &'a str,
+}
+
+/// What a check has observed, and the problem behind it.
+pub struct Explanation<'a> {
+    pub observation: &'a str,
+    pub problem: Option<&'a Problem>,
+}
+
+impl Explanation<'_> {
+    pub fn to_line(&self) -> String {
+        match self.problem {
+            Some(problem) => format!("{}; first problem: {}", self.observation, problem.text),
+            None => self.observation.to_string(),
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Adds the likely reason to a [`Problem`]. "No vote request reaches another node" does not tell a student where to
+//! look, but an exception that the node has printed does, and so does a wrong address.
+//!
+//! In this file, `node` is the node whose step of the protocol is missing, or `None` if it could be any running node.
+
+use raft_lab::types::NodeId;
+
+use super::Problem;
+use super::run::Run;
+use crate::exam::student::history::{Caller, NodeState, RecordedException, UnknownHostLookup};
+use crate::exam::student::rules::EvidenceLine;
+use crate::exam::student::traceback::{PrintedException, is_network_error};
+
+/// A call up to this many seconds before a host lookup may belong to the same loop over the nodes.
+const SAME_LOOP_WINDOW: f64 = 1.0;
+
+// Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
+const RULE_NO_EXCEPTION: &str = "A node keeps its timers running, and answers each call.
+  An exception skips the code after it, and ends its thread unless it is caught. Why does that line raise one?";
+pub const RULE_TOLERATE_CRASHES: &str = "Nodes may go offline at any time, and the others continue.
+  A call to a stopped node raises an exception. What does the calling thread do next?";
+const RULE_ADDRESSES: &str = "A node reaches the others at http://node_1:1234 to http://node_3:1234.
+  Which URL does ServerProxy get?";
+
+/// Extends the problem of a call that `node` has not made by a wrong address or an exception, if there is one.
+pub fn with_reason_for_missing_call(run: &Run, node: Option<NodeId>, mut problem: Problem) -> Problem {
+    // A wrong address explains a network error, but no other exception.
+    let exception = most_serious_exception(run, node);
+    let has_other_exception = exception.is_some_and(|recorded| !is_network_error(recorded.exception.summary()));
+    let wrong_address = if has_other_exception { None } else { describe_wrong_address(run) };
+    let Some(wrong_address) = wrong_address else { return with_exception(run, node, problem) };
+
+    problem.node = node;
+    problem.rule = RULE_ADDRESSES;
+    problem.text.push_str(&format!("; {wrong_address}"));
+    if let Some(recorded) = exception {
+        problem.evidence.push(exception_line(recorded));
+    }
+    problem
+}
+
+fn describe_wrong_address(run: &Run) -> Option<String> {
+    let history = run.history;
+    if let Some(UnknownHostLookup { at, node, host }) = &history.unknown_host {
+        // An unknown host is harmless if the node has stopped, or if it reaches the others too. For example, a loop
+        // over `range(4)` calls node_0, and then the real nodes.
+        let is_serving = matches!(history.nodes.get(node), Some(NodeState::Serving(_)));
+        let reaches_others = history.peer_calls((at - SAME_LOOP_WINDOW)..).any(|call| call.from == Caller::Node(*node));
+        if is_serving && !reaches_others {
+            return Some(format!("{node} looks for the unknown host {host}"));
+        }
+    }
+
+    if let Some(warning) = &history.wrong_port_warning {
+        return Some(warning.clone());
+    }
+
+    if history.peer_calls(0.0..).next().is_some() {
+        return None;
+    }
+    let call_to_itself = history.calls.iter().find(|call| call.from == Caller::Node(call.to))?;
+    Some(format!("{} calls only itself", call_to_itself.to))
+}
+
+/// Attributes the problem to `node`. If that node has printed an exception, adds it to the text and the evidence, and
+/// replaces the problem's rule by the rule for that exception.
+pub fn with_exception(run: &Run, node: Option<NodeId>, mut problem: Problem) -> Problem {
+    problem.node = node;
+    let Some(recorded) = most_serious_exception(run, node) else { return problem };
+
+    let summary = recorded.exception.summary();
+    problem.rule = rule_for_exception(summary);
+    problem.text.push_str(&format!("; the code raises {summary}"));
+    problem.detail = summary.to_string();
+    problem.evidence.push(exception_line(recorded));
+    problem
+}
+
+/// Considers only the exceptions that a node has printed since its last start.
+fn most_serious_exception<'a>(run: &Run<'a>, node: Option<NodeId>) -> Option<&'a RecordedException> {
+    let exceptions = run.history.exceptions.iter().filter(|recorded| match node {
+        // This node may have stopped since, because the exception may be the reason why it has exited.
+        Some(node) => node == recorded.node && run.has_started_by(node, recorded.at),
+        None => run.has_run_since(recorded.node, recorded.at),
+    });
+    // Of equally serious exceptions, `max_by_key` returns the latest.
+    let most_serious = exceptions.max_by_key(|recorded| Severity::of(&recorded.exception))?;
+
+    // A correct node may print the network errors that it catches.
+    if Severity::of(&most_serious.exception) == Severity::CaughtNetworkError { None } else { Some(most_serious) }
+}
+
+fn exception_line(recorded: &RecordedException) -> EvidenceLine {
+    EvidenceLine::printed(recorded.at, recorded.node, &recorded.exception.text)
+}
+
+pub fn rule_for_exception(summary: &str) -> &'static str {
+    if is_network_error(summary) { RULE_TOLERATE_CRASHES } else { RULE_NO_EXCEPTION }
+}
+
+/// How serious a printed exception is, from least to most. An uncaught exception ends its thread.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Severity {
+    CaughtNetworkError,
+    CaughtOther,
+    UncaughtNetworkError,
+    UncaughtOther,
+}
+
+impl Severity {
+    fn of(exception: &PrintedException) -> Severity {
+        if is_network_error(&exception.text) {
+            if exception.ends_thread { Severity::UncaughtNetworkError } else { Severity::CaughtNetworkError }
+        } else if exception.ends_thread {
+            Severity::UncaughtOther
+        } else {
+            Severity::CaughtOther
+        }
+    }
+}

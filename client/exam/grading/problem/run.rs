@@ -1,0 +1,76 @@
+//! Answers the questions about a run of a student's nodes that several steps of the search for a problem ask.
+//!
+//! The exam learns who leads from *polls*, regular calls of each node's `is_leader()`. A step of the protocol that once
+//! worked may break when a node stops, so most questions concern only *recent* calls, those at or after [`Run::since`].
+//! Times are in seconds since the start of the run.
+
+use raft_lab::types::NodeId;
+
+use crate::exam::student::history::{Caller, History, NodeState, RecordedCall};
+use crate::exam::student::rules::EvidenceLine;
+
+/// The assignment's election timeout is 6 to 10 s. The lower bound here is smaller, to allow for a call's duration.
+pub const MIN_ELECTION_TIMEOUT: f64 = 5.5;
+pub const MAX_ELECTION_TIMEOUT: f64 = 10.0;
+/// Each node's `is_leader()` is polled at least once in this many seconds.
+pub const POLL_INTERVAL: f64 = 1.1;
+/// The time that a node gets to answer a vote request, or to send its first heartbeat, in seconds.
+pub const GRACE_PERIOD: f64 = 3.0;
+
+pub struct Run<'a> {
+    pub history: &'a History,
+    /// The time of the last node start, node stop or injected fault.
+    pub since: f64,
+    pub now: f64,
+}
+
+impl Run<'_> {
+    /// Returns true if a recent poll has returned True. A node that starts as the leader and calls nobody is no leader,
+    /// so there must also have been a call between two nodes.
+    pub fn has_recent_leader(&self) -> bool {
+        let has_claimed_leadership =
+            self.history.calls.iter().any(|call| call.at >= self.since && call.confirms_leadership());
+        has_claimed_leadership && self.history.peer_calls(0.0..).next().is_some()
+    }
+
+    /// Returns true if the node's latest start was at or before the time `at`, and it has not stopped since.
+    pub fn has_run_since(&self, node: NodeId, at: f64) -> bool {
+        self.has_started_by(node, at) && !matches!(self.history.nodes.get(&node), Some(NodeState::Stopped))
+    }
+
+    pub fn has_started_by(&self, node: NodeId, at: f64) -> bool {
+        self.history.started_at.get(&node).is_some_and(|started_at| *started_at <= at)
+    }
+
+    /// Returns true if any node has tried to call a stopped node at or after the time `since`. As in Docker, the host
+    /// name of a stopped node does not resolve, so the attempt is recorded as a failed lookup, and not as a call.
+    pub fn has_called_stopped_node(&self, since: f64) -> bool {
+        self.history.failed_lookup_times.last().is_some_and(|at| *at >= since)
+    }
+
+    pub fn leader_at(&self, at: f64) -> Option<NodeId> {
+        Some(self.poll_showing_leader(at)?.to)
+    }
+
+    /// Returns the last recent poll that returned True, if it was at most [`POLL_INTERVAL`] before the time `at`.
+    pub fn poll_showing_leader(&self, at: f64) -> Option<&RecordedCall> {
+        let earliest = self.since.max(at - POLL_INTERVAL);
+        let end = self.history.calls.partition_point(|call| call.at < at);
+        let newest_first = self.history.calls[..end].iter().rev();
+        newest_first.take_while(|call| call.at >= earliest).find(|call| call.confirms_leadership())
+    }
+
+    pub fn recent_vote_requests(&self) -> impl Iterator<Item = &RecordedCall> {
+        self.history.peer_calls(self.since..).filter(|call| call.is_vote_request())
+    }
+
+    pub fn recent_client_calls(&self) -> impl Iterator<Item = &RecordedCall> {
+        self.history.calls.iter().filter(|call| call.from == Caller::Client && call.at >= self.since)
+    }
+
+    /// Returns the first call of a node to itself that satisfies `predicate`.
+    pub fn call_to_itself(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<EvidenceLine> {
+        let call = self.history.calls.iter().find(|call| call.from == Caller::Node(call.to) && predicate(call))?;
+        Some(call.evidence_line("to itself"))
+    }
+}
