@@ -38,20 +38,21 @@ fn check_submission(Submission { name, fragment }: Submission) -> ResultRow {
         Err(reason) => return error_row(reason),
     };
 
-    let fewest = level.min_moves();
-    let run = play::story(&story);
-    let score = run.score.map(|score| Score { fewest, ..score });
-
-    // An error in the story matters only if the goals have not been reached.
-    let has_reached_goals = score.is_some_and(|score| score.reached.is_some());
-    let result = if !has_reached_goals && let Some(error) = run.wrong {
-        format!("not reached: {error}")
-    } else if let Some(score) = score {
-        score.to_string()
-    } else {
-        "not reached".to_string()
-    };
+    let replay = play::story(&story);
+    let score = replay.score.map(|score| Score { fewest: level.min_moves(), ..score });
+    let result = describe_result(score, replay.wrong);
     ResultRow { name, level: level.name, score, result }
+}
+
+/// An `error` in the story matters only if the goals have not been reached.
+fn describe_result(score: Option<Score>, error: Option<String>) -> String {
+    // `Score::reached` is the number of moves that it took to reach all goals.
+    match (score, error) {
+        (Some(score), _) if score.reached.is_some() => score.to_string(),
+        (_, Some(error)) => format!("not reached: {error}"),
+        (Some(score), None) => score.to_string(),
+        (None, None) => "not reached".to_string(),
+    }
 }
 
 fn format_csv(rows: Vec<ResultRow>) -> String {
@@ -82,8 +83,12 @@ fn format_aligned(rows: Vec<ResultRow>) -> String {
 mod tests {
     use super::*;
     use crate::exam::links::mail;
+    use crate::exam::links::test_filters::redirect_variants;
     use crate::stories::level::LEVELS;
     use crate::stories::link;
+
+    /// A shortest solution to the first level.
+    const BEST_MOVES: &str = "timer 1\ntimer 2\ntimer 3";
 
     /// Returns the full URL of a solution to the first level. `moves` holds the solution's commands, one per line.
     fn solution_link(moves: &str) -> String {
@@ -103,7 +108,7 @@ mod tests {
 
     #[test]
     fn finds_links_in_all_formats() {
-        let link = solution_link("timer 1\ntimer 2\ntimer 3");
+        let link = solution_link(BEST_MOVES);
         let (base_url, fragment) = link.split_once('#').unwrap();
         let wrap = |width: usize, line_suffix: &str| {
             let line = format!("s1 {link}");
@@ -112,6 +117,7 @@ mod tests {
         };
 
         for text in [
+            // Plain text, CSV and emails.
             format!("s1 {link}"),
             format!("s1,{link}"),
             format!("\"s1\";\"{link}\"\r\n"),
@@ -119,12 +125,16 @@ mod tests {
             format!("s1\n{link}."),
             format!("> s1: <{link}>"),
             format!("s1 <s1@uni.example>: {link}"),
+            // HTML and spreadsheets.
             format!("<tr><td>s1</td><td><a href=\"{link}\">{link}</a></td></tr>"),
             format!("s1 <a href=\"{link}\">{}…</a>", &link[..50]),
             format!("s1;=HYPERLINK(\"{link}\")"),
+            // An invisible character in the link.
             format!("s1 {}\u{200b}{}", &link[..70], &link[70..]),
+            // Other addresses of the page.
             format!("s1 file:///home/me/play.html#{fragment}"),
             format!("s1 https://archive.example/2026/{link}"),
+            // Rewritten by mail filters.
             format!(
                 "s1 https://a.example/?url={}%23{fragment}&data=05%7C02",
                 base_url.replace(':', "%3A").replace('/', "%2F")
@@ -132,6 +142,7 @@ mod tests {
             format!("s1 https://a.example/v3/__{base_url}*{fragment}__;Iw!!ABC$"),
             format!("s1 https://a.example/v2/___{link}___.YzJ1OnVuaQ"),
             format!("s1 https://a.example/?from=https%3A%2F%2Fb.example&url={}", link.replace('#', "%23")),
+            // Wrapped by mail programs.
             wrap(76, ""),
             wrap(100, "="),
             wrap(70, "="),
@@ -143,8 +154,8 @@ mod tests {
 
     #[test]
     fn handles_non_ascii_names_in_encoded_or_wrapped_lines() {
-        let direct_link = solution_link("timer 1\ntimer 2\ntimer 3");
-        let mut links = mail::tests::redirect_variants(&direct_link);
+        let direct_link = solution_link(BEST_MOVES);
+        let mut links = redirect_variants(&direct_link);
         links.push(direct_link);
 
         let names = ["Jürgen", "René", "Zoë Müller-Lüdenscheidt", "李小龙", "Александра Петрова"];
@@ -160,10 +171,11 @@ mod tests {
 
     /// Returns the line as various mail programs would send it.
     fn encoded_and_wrapped_variants(line: &str) -> Vec<String> {
-        // Quoted-printable, in UTF-8 and, if possible, in Latin-1.
+        // In the mail encoding quoted-printable (`ü` becomes `=C3=BC`), from UTF-8 and, if possible, from Latin-1.
         let utf8_parts = quoted_printable_parts(line.as_bytes());
         let mut variants = vec![utf8_parts.concat(), wrap_parts(&utf8_parts, str::len, 75, "=")];
-        if let Ok(latin1) = line.chars().map(u8::try_from).collect::<Result<Vec<u8>, _>>() {
+        if line.chars().all(|c| c <= '\u{ff}') {
+            let latin1: Vec<u8> = line.chars().map(|c| c as u8).collect();
             variants.push(wrap_parts(&quoted_printable_parts(&latin1), str::len, 75, "="));
         }
 
@@ -204,7 +216,7 @@ mod tests {
 
     #[test]
     fn keeps_names_that_resemble_quoted_printable() {
-        let link = solution_link("timer 1\ntimer 2\ntimer 3");
+        let link = solution_link(BEST_MOVES);
         assert_eq!(names_and_results(&format!("s1 group=C1 id=41 {link}"))[0].0, "s1 group=C1 id=41");
         assert_eq!(mail::decode_name("s2 id=41", true), "s2 id=41");
     }
@@ -240,8 +252,8 @@ mod tests {
 
     #[test]
     fn redirect_links_are_attributed_to_the_right_students() {
-        let unsolved_links = mail::tests::redirect_variants(&solution_link("timer 1"));
-        let solved_links = mail::tests::redirect_variants(&solution_link("timer 1\ntimer 2\ntimer 3"));
+        let unsolved_links = redirect_variants(&solution_link("timer 1"));
+        let solved_links = redirect_variants(&solution_link(BEST_MOVES));
         for (unsolved, solved) in unsolved_links.iter().zip(solved_links) {
             let rows = result_lines(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
             let expected = ["s1: not reached; 1 move so far", "s2: reached with 3 moves, the fewest", "s3: no link"];
@@ -254,13 +266,14 @@ mod tests {
         let other_unsolved = solution_link("timer 1\ndeliver\ntimer 2\ntimer 3");
         let unsolved = solution_link("timer 1");
         let truncated = &unsolved[..unsolved.len() - 3];
+        // `_C3` encodes the first byte of a two-byte character, so the link of s6 cannot be decoded.
         let text = format!(
             "s1 {other_unsolved}\ns2\ns3 {unsolved}\ns4 {truncated}\n\
              s5 http://127.0.0.1:8080/#figure8\ns6 {unsolved}_C3"
         );
 
         let actual = names_and_results(&text);
-        let names: Vec<&str> = actual.iter().map(|(name, _)| &**name).collect();
+        let names: Vec<&str> = actual.iter().map(|(name, _)| name.as_str()).collect();
         assert_eq!(names, ["s1", "s2", "s3", "s4", "s5", "s6"]);
 
         let expected_starts = [
@@ -286,6 +299,7 @@ mod tests {
         let text = format!("{long}1 #story.a #story.b\n{long}2\n#story.a #story.b\n{longest_kept} #story.a");
 
         let names: Vec<String> = names_and_results(&text).into_iter().map(|(name, _)| name).collect();
+        // There is one name per link: two for each long name, and then one for `longest_kept`.
         assert!(names[0].starts_with("Zoë 李Zoë") && names[0] == names[1] && names[1] != names[2]);
         assert_eq!(names[4], longest_kept);
 
@@ -298,6 +312,9 @@ mod tests {
     fn numeric_name_is_not_joined_to_link_above_it() {
         let link = solution_link("timer 1");
         let text = format!("1042\n{link}\n1043\n{link}");
-        assert_eq!(names_and_results(&text).iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["1042", "1043"]);
+        assert_eq!(
+            names_and_results(&text).iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>(),
+            ["1042", "1043"]
+        );
     }
 }

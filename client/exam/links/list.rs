@@ -11,7 +11,6 @@
 //! A solution is a *story*, a script of commands. It is encoded in the link's *fragment*, the part after `#`.
 
 use std::collections::BTreeSet;
-use std::ops::Bound::{Excluded, Unbounded};
 
 use raft_lab::play::Story;
 use raft_lab::text::checksum::crc32;
@@ -43,7 +42,8 @@ struct ParsedLine {
 /// Returns one submission for each link, and one for each name without a link.
 pub fn find_submissions(text: &str) -> Vec<Submission> {
     let lines = join_wrapped_stories(&mail::restore_lines(text));
-    let is_quoted_printable = mail::has_soft_breaks(text);
+    // Lines that are wrapped with a final `=` show that a mail program has encoded the text, including the names.
+    let is_mail_encoded = mail::has_soft_breaks(text);
 
     let mut student_lines = &lines[..];
     if let Some(index) = find_header(&lines) {
@@ -55,7 +55,7 @@ pub fn find_submissions(text: &str) -> Vec<Submission> {
     // The latest name, as long as no link has been found for it.
     let mut pending_name: Option<String> = None;
     for line in student_lines {
-        let ParsedLine { name, fragments } = parse_line(line, is_quoted_printable);
+        let ParsedLine { name, fragments } = parse_line(line, is_mail_encoded);
 
         if name.is_some() {
             // The next student begins here, so the previous one has submitted no link.
@@ -88,11 +88,14 @@ fn find_header(lines: &[String]) -> Option<usize> {
 fn looks_like_header(line: &str) -> bool {
     let cells = line.split([',', ';', '\t', '|']).map(|cell| extract_name(cell).to_lowercase());
     let cells: Vec<String> = cells.filter(|cell| !cell.is_empty()).collect();
-    cells.len() > 1 && cells.iter().any(|cell| cell.ends_with("name") || HEADINGS.contains(&cell.as_str()))
+
+    // The ending "name" covers headings such as "Name", "First name" and "Username".
+    let is_heading = |cell: &String| cell.ends_with("name") || HEADINGS.contains(&cell.as_str());
+    cells.len() > 1 && cells.iter().any(is_heading)
 }
 
 /// Finds the links in a line. The name is the first text before, between or after them that is more than punctuation.
-fn parse_line(line: &str, is_quoted_printable: bool) -> ParsedLine {
+fn parse_line(line: &str, is_mail_encoded: bool) -> ParsedLine {
     let mut fragments = Vec::new();
     let mut other_texts = Vec::new();
     let mut rest = line;
@@ -103,7 +106,7 @@ fn parse_line(line: &str, is_quoted_printable: bool) -> ParsedLine {
     }
     other_texts.push(rest);
 
-    let mut names = other_texts.into_iter().map(|text| extract_name(&mail::decode_name(text, is_quoted_printable)));
+    let mut names = other_texts.into_iter().map(|text| extract_name(&mail::decode_name(text, is_mail_encoded)));
     let name = names.find(|name| !name.is_empty());
     ParsedLine { name: name.map(abbreviate_name), fragments: without_repetitions(&fragments) }
 }
@@ -111,28 +114,36 @@ fn parse_line(line: &str, is_quoted_printable: bool) -> ParsedLine {
 /// An email or a chat may repeat a link, in full or truncated. Drops each fragment that equals an earlier one, or that
 /// is a prefix of a longer one.
 fn without_repetitions(fragments: &[String]) -> Vec<String> {
-    let sorted: BTreeSet<&str> = fragments.iter().map(String::as_str).collect();
+    let mut sorted = fragments.to_vec();
+    sorted.sort();
 
     let mut seen = BTreeSet::new();
     let mut kept = Vec::new();
-    for fragment in fragments.iter().map(String::as_str) {
+    for fragment in fragments {
         let is_new = seen.insert(fragment);
-        // If longer fragments start with this one, one of them follows it directly in sorted order.
-        let next_in_order = sorted.range::<str, _>((Excluded(fragment), Unbounded)).next();
-        let is_truncated = next_in_order.is_some_and(|next| next.starts_with(fragment));
-        if is_new && !is_truncated {
-            kept.push(fragment.to_string());
+        if is_new && !is_prefix_of_longer(fragment, &sorted) {
+            kept.push(fragment.clone());
         }
     }
     kept
+}
+
+/// Uses a binary search, because one line may hold very many links. If longer fragments start with `fragment`, one of
+/// them follows it directly in sorted order.
+fn is_prefix_of_longer(fragment: &str, sorted: &[String]) -> bool {
+    let next_index = sorted.partition_point(|other| other.as_str() <= fragment);
+    sorted.get(next_index).is_some_and(|next| next.starts_with(fragment))
 }
 
 /// Extracts the student's name from the text next to a link, removing email, table and HTML syntax.
 fn extract_name(text: &str) -> String {
     // A spreadsheet may write a link as the formula `=HYPERLINK("…")`.
     let name = remove_tags(text).replace("HYPERLINK", "");
-    let name = name.replace(|c: char| c.is_control() || "\"[]".contains(c), " ");
-    name.trim_matches(|c| DELIMITERS.contains(&c) || "+-@_&".contains(c)).to_string()
+
+    // Quotes and brackets are removed everywhere. Other punctuation may be part of a name, as in `Anne-Marie`, so it is
+    // removed only at the ends.
+    let name = name.replace(|c: char| c.is_control() || ['"', '[', ']'].contains(&c), " ");
+    name.trim_matches(|c| DELIMITERS.contains(&c) || ['+', '-', '@', '_', '&'].contains(&c)).to_string()
 }
 
 /// Replaces each `<…>`, such as an HTML tag or an email address, by a space. The closing `>` may be missing.
@@ -154,8 +165,8 @@ fn abbreviate_name(name: String) -> String {
     if shown == name { name } else { format!("{shown} {:08x}", crc32(0, name.as_bytes())) }
 }
 
-/// Rejoins the direct links that a mail program has wrapped in the middle of their story, without soft breaks.
-/// [`mail::restore_lines`] leaves these, because only decoding the story shows where the link ends.
+/// Rejoins the links that a mail program has wrapped in the middle of their story, without marking the line break. Only
+/// decoding the story shows where such a link ends, so [`mail::restore_lines`] has not joined them.
 fn join_wrapped_stories(lines: &[String]) -> Vec<String> {
     let mut joined = Vec::new();
     let mut rest = lines;
@@ -169,27 +180,39 @@ fn join_wrapped_stories(lines: &[String]) -> Vec<String> {
 }
 
 /// Returns the number of lines that the link in `lines[0]` spans, or 1 if that line does not end with a wrapped story.
+///
+/// A name can look like the end of a story. Here the first three lines could be one link, but `Bob` is a name:
+///
+/// ```text
+/// Ada http://127.0.0.1:8080/#story.lab.3..timer.1..deliver..timer.2..deliver
+/// ..timer.3..deliver..timer.1..deliver..timer.2..deliver..timer.3..deliver
+/// Bob
+/// http://127.0.0.1:8080/#story.…
+/// ```
 fn count_lines_to_join(lines: &[String]) -> usize {
     if trailing_story_fragment(&lines[0]).is_none() {
         return 1;
     }
 
-    // A line may continue the link if the line above is long enough to be wrapped, and if it could be part of a story.
-    let may_continue = |index: usize| {
-        lines[index - 1].len() >= *mail::WRAP_WIDTHS.start() && lines[index].chars().all(is_fragment_char)
-    };
-    let all = 1 + (1..lines.len()).take_while(|index| may_continue(*index)).count();
-    if all == 1 {
+    let mut max_count = 1;
+    while max_count < lines.len() && may_continue_story(&lines[max_count - 1], &lines[max_count]) {
+        max_count += 1;
+    }
+    if max_count == 1 {
         return 1;
     }
 
-    // The last of these lines may be the next student's name. That is likely if a link without a name follows it.
-    let all_but_last = all - 1;
-    let following_link = lines.get(all).and_then(|line| next_link(line));
+    // The last of these lines is probably a name if a link without a name follows it. Try the likelier reading first.
+    let following_link = lines.get(max_count).and_then(|line| next_link(line));
     let is_last_likely_a_name = following_link.is_some_and(|link| extract_name(link.before).is_empty());
-    let counts_to_try = if is_last_likely_a_name { [all_but_last, all] } else { [all, all_but_last] };
+    let counts_to_try = if is_last_likely_a_name { [max_count - 1, max_count] } else { [max_count, max_count - 1] };
 
     counts_to_try.into_iter().find(|count| ends_with_valid_story(&lines[..*count].concat())).unwrap_or(1)
+}
+
+fn may_continue_story(previous_line: &str, line: &str) -> bool {
+    let is_long_enough_to_be_wrapped = previous_line.len() >= mail::MIN_WRAP_WIDTH;
+    is_long_enough_to_be_wrapped && line.chars().all(is_fragment_char)
 }
 
 /// Returns the fragment of the line's first link, if it encodes a story and ends the line.
@@ -202,5 +225,6 @@ fn trailing_story_fragment(line: &str) -> Option<String> {
 fn ends_with_valid_story(line: &str) -> bool {
     let Some(fragment) = trailing_story_fragment(line) else { return false };
     let Some(story) = decode_story(&fragment) else { return false };
-    Story::read(&story).wrong.is_none()
+    let parse_error = Story::read(&story).wrong;
+    parse_error.is_none()
 }

@@ -1,9 +1,17 @@
 //! Restores the lines that a mail program has wrapped or encoded. The input is a list of students' names, each with a
-//! link to that student's solution.
+//! link to that student's solution. The links are long, so mail programs often break them, in one of two ways:
 //!
-//! - *Quoted-printable* is an encoding for emails. It writes a special byte as `=` and two hexadecimal digits, as in
-//!   `J=C3=BCrgen`. It wraps a long line with a *soft break*, a `=` at the end of the line.
-//! - A *redirect* is a link to a mail filter's server that contains the original link. See `redirect.rs`.
+//! ```text
+//! with soft breaks                          without
+//! J=C3=BCrgen https://filter.example/?u=    Ada https://filter.example/?url=http%3
+//! rl=3Dhttp%3A%2F%2F…                       A%2F%2F…
+//! ```
+//!
+//! The left one is *quoted-printable*, an encoding for emails. It writes a special byte as `=` and two hexadecimal
+//! digits, so a literal `=` becomes `=3D`. It marks each line that it has wrapped with a final `=`, the *soft break*.
+//! Both links are *redirects*: a mail filter has put the original link inside a link to its own server.
+//!
+//! Nothing in the list says which program has written it, so the functions here guess from the shape of the lines.
 
 use super::redirect::{redirect_target, unwrap_redirects};
 use crate::stories::link::decode_escaped_bytes;
@@ -11,8 +19,9 @@ use crate::terminal::width::display_width;
 
 /// The maximum number of lines that a wrapped link may span.
 pub const MAX_WRAPPED_LINES: usize = 2000;
-/// Mail programs wrap lines at a width in this range. The limit for quoted-printable is 76 (RFC 2045 §6.7).
-pub const WRAP_WIDTHS: std::ops::RangeInclusive<usize> = 60..=80;
+/// Mail programs usually wrap lines at a width between these two. Quoted-printable allows 76 (RFC 2045 §6.7).
+pub const MIN_WRAP_WIDTH: usize = 60;
+const MAX_WRAP_WIDTH: usize = 80;
 
 /// A line that has been put together from one or more lines of the input.
 struct JoinedLine {
@@ -48,52 +57,64 @@ fn join_first_line(lines: &[&str]) -> JoinedLine {
     JoinedLine { text: lines[0].to_string(), line_count: 1 }
 }
 
-/// Joins `lines[0]` with the following lines if soft breaks connect them.
-///
-/// A trailing `=` may also be the last character of a link. The next line then belongs to another student, and must not
-/// be joined.
+/// Joins `lines[0]` with the following lines if soft breaks connect them: `ab=`, `cd=` and `ef` become `abcdef`.
 fn join_at_soft_breaks(lines: &[&str]) -> Option<JoinedLine> {
-    let wrap_width = guess_wrap_width(lines);
-    let mut joined = JoinedLine { text: String::new(), line_count: 0 };
-    let mut all_parts_encoded = true;
-
-    for (index, line) in lines.iter().enumerate() {
-        joined.line_count += 1;
-        let Some(part) = line.strip_suffix('=') else {
-            joined.text.push_str(line);
-            break;
-        };
-
-        let next = lines.get(index + 1).copied().unwrap_or_default();
-        all_parts_encoded &= is_quoted_printable(part, next);
-        let is_soft_break = if index == 0 {
-            is_first_soft_break(part, next, wrap_width)
-        } else {
-            // Text that is not encoded continues only if it has the full width and no new link follows.
-            all_parts_encoded || (line.len() == wrap_width && !starts_new_link(part, next))
-        };
-        if !is_soft_break {
-            joined.text.push_str(line);
-            break;
-        }
-        joined.text.push_str(part);
+    let break_count = count_soft_breaks(lines);
+    let line_count = lines.len().min(break_count + 1);
+    if line_count == 1 {
+        return None;
     }
 
-    if joined.line_count > 1 { Some(joined) } else { None }
+    let mut text = String::new();
+    for line in &lines[..break_count] {
+        text.push_str(line.strip_suffix('=').unwrap_or(line));
+    }
+    if let Some(last_line) = lines.get(break_count) {
+        text.push_str(last_line);
+    }
+    Some(JoinedLine { text, line_count })
 }
 
-/// Decides whether the `=` at the end of the first line is a soft break. `part` is that line without the `=`.
-fn is_first_soft_break(part: &str, next: &str, wrap_width: usize) -> bool {
-    // If a new link starts in both lines, they belong to different students.
-    if starts_new_link("", part) && starts_new_link(part, next) {
+/// Counts the lines at the start of `lines` that end with a soft break. Not every final `=` is one: it may also be the
+/// last character of a link, and the next line then belongs to another student.
+fn count_soft_breaks(lines: &[&str]) -> usize {
+    let wrap_width = guess_wrap_width(lines);
+    let mut is_encoded_so_far = true;
+
+    for (index, line) in lines.iter().enumerate() {
+        let Some(content) = line.strip_suffix('=') else { return index };
+        let next = lines.get(index + 1).copied().unwrap_or_default();
+        if !looks_encoded(content, next) {
+            is_encoded_so_far = false;
+        }
+
+        let is_soft_break = if index == 0 {
+            starts_wrapped_text(content, next, wrap_width)
+        } else if is_encoded_so_far {
+            true
+        } else {
+            line.len() == wrap_width && !contains_new_link_after(content, next)
+        };
+        if !is_soft_break {
+            return index;
+        }
+    }
+    lines.len()
+}
+
+/// Decides whether the `=` at the end of the first line is a soft break. This needs more evidence than a later line,
+/// because nothing has shown yet that the text is wrapped. `content` is the line without the `=`.
+fn starts_wrapped_text(content: &str, next: &str, wrap_width: usize) -> bool {
+    // Two students: `Ada https://a/?key=MA=`, and below it `Bob https://b/`.
+    if contains_new_link(content) && contains_new_link_after(content, next) {
         return false;
     }
 
-    // Accept an unusually wide line only if the next line is too long to be the next student's name.
-    let is_unusually_wide = wrap_width > *WRAP_WIDTHS.end();
-    let next_is_too_long_for_name = next.len() >= *WRAP_WIDTHS.start();
-    let is_plausible_width = WRAP_WIDTHS.contains(&wrap_width) || (is_unusually_wide && next_is_too_long_for_name);
-    if is_plausible_width && is_quoted_printable(part, next) {
+    // Quoted-printable, as in the example at the top of this file. If the first line is wider than usual, it may be a
+    // complete link above a student's name, so the next line must be too long for a name.
+    let is_plausible_width =
+        if wrap_width > MAX_WRAP_WIDTH { next.len() >= MIN_WRAP_WIDTH } else { is_usual_wrap_width(wrap_width) };
+    if is_plausible_width && looks_encoded(content, next) {
         return true;
     }
 
@@ -102,26 +123,41 @@ fn is_first_soft_break(part: &str, next: &str, wrap_width: usize) -> bool {
     next.len() == wrap_width && next.ends_with('=')
 }
 
-/// Returns true if `part` could be quoted-printable text before a soft line break. `next` is the following line.
-fn is_quoted_printable(part: &str, next: &str) -> bool {
-    let is_hex_digit = |digit: &u8| matches!(digit, b'0'..=b'9' | b'A'..=b'F');
-    let has_valid_escapes =
-        part.split('=').skip(1).all(|escape| escape.bytes().take(2).filter(is_hex_digit).count() == 2);
+/// Returns true if a line and the `next` one could be quoted-printable. `content` is the line without its final `=`.
+fn looks_encoded(content: &str, next: &str) -> bool {
+    // In encoded text, each `=` inside a line starts an escape such as `=C3`.
+    let mut texts_after_equals_signs = content.split('=').skip(1);
+    if !texts_after_equals_signs.all(starts_with_two_hex_digits) {
+        return false;
+    }
 
-    // If `part` ends with a URL parameter such as `?url`, the trailing `=` may belong to the URL. Treat it as a soft
-    // line break only if `next` contains `=3D`, which is how quoted-printable writes a literal `=`.
-    let ends_with_parameter = part.trim_end_matches(|symbol: char| symbol.is_ascii_alphabetic()).ends_with(['?', '&']);
-    has_valid_escapes && (!ends_with_parameter || next.contains("=3D"))
+    // In `…/?url=`, the final `=` may be the URL's own. If it is a soft break, the URL's own `=` is still to come,
+    // and the next line has it in encoded form.
+    if ends_with_parameter_name(content) {
+        return next.contains("=3D");
+    }
+    true
+}
+
+fn starts_with_two_hex_digits(text: &str) -> bool {
+    let is_hex_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'A'..=b'F');
+    let Some(digits) = text.as_bytes().get(..2) else { return false };
+    digits.iter().all(is_hex_digit)
+}
+
+/// Returns true for text such as `…/?url` or `…&da`.
+fn ends_with_parameter_name(text: &str) -> bool {
+    let before_name = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    before_name.ends_with(['?', '&'])
 }
 
 /// Joins `lines[0]` with the following lines if it ends with a redirect that was wrapped without soft breaks. Wrapping
 /// is recognised by the line lengths: all lines but the last are equally long.
 fn join_wrapped_redirect(lines: &[&str]) -> Option<JoinedLine> {
     let wrap_width = guess_wrap_width(lines);
-    let is_unusually_wide = wrap_width > *WRAP_WIDTHS.end();
     let next_has_same_width = lines.get(1).is_some_and(|next| next.len() == wrap_width);
-    let is_wrapped = WRAP_WIDTHS.contains(&wrap_width) || (is_unusually_wide && next_has_same_width);
-    if !is_wrapped || !starts_new_link("", lines[0]) {
+    let is_wrapped = if wrap_width > MAX_WRAP_WIDTH { next_has_same_width } else { is_usual_wrap_width(wrap_width) };
+    if !is_wrapped || !contains_new_link(lines[0]) {
         return None;
     }
 
@@ -144,11 +180,11 @@ fn continues_link(lines: &[&str], index: usize, wrap_width: usize) -> bool {
 
     // The first line is full by definition, because `wrap_width` was measured on it.
     let is_previous_full = index == 1 || previous.len() == wrap_width;
-    // A line directly above a link is the next student's name.
+    // If the line below begins with a link of its own, this line is probably the name that belongs to that link.
     let is_student_name =
-        lines.get(index + 1).is_some_and(|next| next.starts_with("http") && starts_new_link(line, next));
+        lines.get(index + 1).is_some_and(|next| next.starts_with("http") && contains_new_link_after(line, next));
 
-    is_previous_full && !line.contains([' ', '\t']) && !starts_new_link(previous, line) && !is_student_name
+    is_previous_full && !line.contains([' ', '\t']) && !contains_new_link_after(previous, line) && !is_student_name
 }
 
 /// Returns the width of the first line, as measured by the program that may have wrapped it.
@@ -157,19 +193,26 @@ fn continues_link(lines: &[&str], index: usize, wrap_width: usize) -> bool {
 /// link is ASCII, so a full second line shows the true width. Therefore choose the count that equals the length of the
 /// second line, and default to the character count.
 fn guess_wrap_width(lines: &[&str]) -> usize {
-    let first = lines[0];
-    if let Some(second) = lines.get(1)
-        && (second.len() == first.len() || second.len() == display_width(first))
-    {
-        return second.len();
-    }
-    first.chars().count()
+    let byte_count = lines[0].len();
+    let column_count = display_width(lines[0]);
+    let char_count = lines[0].chars().count();
+
+    let Some(second) = lines.get(1) else { return char_count };
+    [byte_count, column_count].into_iter().find(|count| *count == second.len()).unwrap_or(char_count)
 }
 
-/// Returns true if a new link starts in `line`. A link that directly follows `_` is not new, because the Proofpoint
-/// mail filter embeds the original link in its redirect as `…/v3/__https://…`. If the link is at the start of `line`,
-/// the `_` would be at the end of `previous_line`.
-fn starts_new_link(previous_line: &str, line: &str) -> bool {
+fn is_usual_wrap_width(width: usize) -> bool {
+    (MIN_WRAP_WIDTH..=MAX_WRAP_WIDTH).contains(&width)
+}
+
+/// Returns true if a link starts anywhere in `line`. A link that directly follows `_` does not count as new, because
+/// the Proofpoint mail filter embeds the original link in its redirect as `…/v3/__https://…`.
+fn contains_new_link(line: &str) -> bool {
+    contains_new_link_after("", line)
+}
+
+/// Like [`contains_new_link`], for a line whose `_` may have been left at the end of `previous_line`.
+fn contains_new_link_after(previous_line: &str, line: &str) -> bool {
     let mut link_starts = ["http://", "https://"].into_iter().flat_map(|scheme| line.match_indices(scheme));
     link_starts.any(|(offset, _)| {
         let text_before = if offset == 0 { previous_line } else { &line[..offset] };
@@ -179,16 +222,21 @@ fn starts_new_link(previous_line: &str, line: &str) -> bool {
 
 /// Returns true if a line of the text ends with `=` at a usual wrap width.
 pub fn has_soft_breaks(text: &str) -> bool {
-    text.lines().any(|line| line.ends_with('=') && WRAP_WIDTHS.contains(&line.len()))
+    text.lines().any(|line| line.ends_with('=') && is_usual_wrap_width(line.len()))
 }
 
 /// Decodes a quoted-printable name such as `J=C3=BCrgen`. Names in UTF-8 are always decoded. Names in Latin-1 are
 /// decoded only if `allow_latin1` is true, because plain text such as `group=C1` also looks like an escaped Latin-1
 /// byte.
 pub fn decode_name(name: &str, allow_latin1: bool) -> String {
-    // Encoded text is ASCII, and a name needs encoding only if it is not. So text such as `id=41` stays as it is.
+    // Encoded text consists only of ASCII characters.
+    if !name.is_ascii() {
+        return name.to_string();
+    }
+
+    // `id=41` would decode to `idA`. No mail program escapes an `A`, so this is plain text.
     let bytes = decode_escaped_bytes(name.as_bytes(), b'=');
-    if !name.is_ascii() || bytes.is_ascii() {
+    if bytes.is_ascii() {
         return name.to_string();
     }
 
@@ -205,42 +253,10 @@ pub fn decode_name(name: &str, allow_latin1: bool) -> String {
 }
 
 #[cfg(test)]
-pub mod tests {
+mod tests {
     use super::*;
-    use crate::exam::links::redirect::{BASE64URL, decode_proofpoint_v3};
-
-    /// Replaces each character by `escape_char` and two hexadecimal digits, except for letters, digits and
-    /// `safe_chars`.
-    fn escape(link: &str, escape_char: char, safe_chars: &str) -> String {
-        let is_safe = |c: char| c.is_ascii_alphanumeric() || safe_chars.contains(c);
-        link.chars().map(|c| if is_safe(c) { c.into() } else { format!("{escape_char}{:02X}", c as u8) }).collect()
-    }
-
-    fn outlook_redirect(link: &str) -> String {
-        format!("https://eur03.filter.example/?url={}&data=05,02&sdata=abc=", escape(link, '%', "._-"))
-    }
-
-    fn proofpoint_v2_redirect(link: &str) -> String {
-        format!("https://filter.example/v2/url?u={}&d=DwMFaQ&s=jkl&e=", escape(link, '-', "./").replace('/', "_"))
-    }
-
-    fn proofpoint_v3_redirect(link: &str) -> String {
-        // Encode the special characters in base64url: write them as bits, and take 6 bits for each digit.
-        let bits: String = link.matches(['#', '%']).map(|symbol| format!("{:08b}", symbol.as_bytes()[0])).collect();
-        let digit_value =
-            |bits: &[u8]| usize::from_str_radix(&format!("{:0<6}", str::from_utf8(bits).unwrap()), 2).unwrap();
-        let digits: String = bits.as_bytes().chunks(6).map(|bits| &BASE64URL[digit_value(bits)..][..1]).collect();
-
-        format!("https://filter.example/v3/__{}__;{digits}!!ABC$", link.replace(['#', '%'], "*"))
-    }
-
-    /// Returns the link as rewritten by each mail filter, and by each pair of filters.
-    pub fn redirect_variants(link: &str) -> Vec<String> {
-        let filters = [outlook_redirect, proofpoint_v2_redirect, proofpoint_v3_redirect];
-        let rewritten_once = filters.map(|filter| filter(link));
-        let rewritten_twice = rewritten_once.iter().flat_map(|link| filters.map(|filter| filter(link)));
-        rewritten_twice.chain(rewritten_once.clone()).collect()
-    }
+    use crate::exam::links::redirect::decode_proofpoint_v3;
+    use crate::exam::links::test_filters::{outlook_redirect, redirect_variants};
 
     fn wrap(line: &str, wrap_width: usize, line_suffix: &str) -> String {
         let parts: Vec<&str> = line.as_bytes().chunks(wrap_width).map(|part| str::from_utf8(part).unwrap()).collect();
@@ -290,6 +306,7 @@ pub mod tests {
 
     #[test]
     fn proofpoint_v3_expands_multi_character_placeholder() {
+        // `IyUl` is `#%%` in base64url. `*` stands for one of these characters, and `**A` for two.
         assert_eq!(decode_proofpoint_v3("http://a/*x**Ay__;IyUl!!ABC$"), "http://a/#x%%y");
     }
 }

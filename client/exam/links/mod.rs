@@ -11,6 +11,8 @@ mod list;
 mod mail;
 mod redirect;
 mod scan;
+#[cfg(test)]
+mod test_filters;
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -36,7 +38,8 @@ fn read_list(file: &str) -> Result<String, Failure> {
     let input: Box<dyn Read> =
         if file == "-" { Box::new(io::stdin()) } else { Box::new(File::open(file).map_err(usage_error)?) };
 
-    // Read one byte more than the limit, to detect a longer input. `in_utf8` converts UTF-16.
+    // Read one byte more than the limit, to detect a longer input. `in_utf8` converts only UTF-16, and passes
+    // any other bytes through.
     let mut bytes = Vec::new();
     in_utf8(input).take(MAX_LIST_BYTES + 1).read_to_end(&mut bytes).map_err(usage_error)?;
     if bytes.len() as u64 > MAX_LIST_BYTES {

@@ -13,8 +13,8 @@ use crate::stories::link::decode_escapes;
 const MAX_NESTED_REDIRECTS: usize = 8;
 /// The characters that end a redirect in an email, a table or a web page.
 const LINK_TERMINATORS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
-/// In a redirect, the target directly follows one of these.
-const TARGET_PREFIXES: [&str; 4] = ["=", "=3D", "/", "__"];
+/// In a redirect, the target directly follows one of these. `=3D` is a `=` in the mail encoding quoted-printable.
+const SEPARATORS_BEFORE_TARGET: [&str; 4] = ["=", "=3D", "/", "__"];
 const PROOFPOINT_V2_MARKER: &str = "/v2/url?";
 const PROOFPOINT_V3_MARKER: &str = "/v3/__";
 /// The alphabet of base64url (RFC 4648 §5).
@@ -25,7 +25,7 @@ pub fn unwrap_redirects(line: &str) -> String {
     line.split_inclusive(LINK_TERMINATORS).map(unwrap_word).collect()
 }
 
-/// `word` includes the terminator that ends it, and may have other text before the link.
+/// Replaces a redirect in `word` by its target, and keeps the text around it, such as the brackets in `(LINK)`.
 fn unwrap_word(word: &str) -> String {
     let link_end = word.trim_end_matches(LINK_TERMINATORS).len();
     let Some(link_start) = word[..link_end].find("http") else { return word.to_string() };
@@ -45,41 +45,55 @@ pub fn redirect_target(link: &str) -> Option<String> {
         return None;
     }
 
-    let (prefix, rest) = link.split_at(find_target_start(link)?);
-    if prefix.ends_with(PROOFPOINT_V3_MARKER) {
+    let (before_target, rest) = link.split_at(find_target_start(link)?);
+    if before_target.ends_with(PROOFPOINT_V3_MARKER) {
         return Some(decode_proofpoint_v3(rest));
     }
 
     // The target is a URL parameter, so it ends at the next `&`.
     let mut encoded_target = rest.split('&').next()?.to_string();
-    if prefix.contains(PROOFPOINT_V2_MARKER) {
+    if before_target.contains(PROOFPOINT_V2_MARKER) {
+        // This format writes `-` for `%`, and `_` for `/`.
         encoded_target = encoded_target.replace('-', "%").replace('_', "/");
     }
     decode_escapes(encoded_target.as_bytes(), b'%').filter(|target| target.contains("://"))
 }
 
-/// Returns the offset of the first link that is embedded in `link`, and that may lead to a solution.
+/// Returns the offset of the first link that is embedded in `link`, and that may lead to a student's solution.
 fn find_target_start(link: &str) -> Option<usize> {
-    // Skip the scheme of the redirect itself.
+    // Start behind the `http` of the redirect itself.
     let mut search_start = link.find("://")? + 1;
-
-    // A redirect may have several parameters that contain links. A link to a solution contains the word `story`, so
-    // skip the parameters before the one that contains that word.
-    if !link.contains(PROOFPOINT_V3_MARKER)
-        && let Some(story_offset) = link.find("story")
-        && let Some(parameter_start) = link[..story_offset].rfind('&')
-    {
+    if let Some(parameter_start) = find_solution_parameter(link) {
         search_start = search_start.max(parameter_start);
     }
 
-    let schemes = ["http", "file"].into_iter().flat_map(|scheme| link[search_start..].match_indices(scheme));
-    let offsets = schemes.map(|(offset, _)| search_start + offset);
-    offsets.filter(|offset| TARGET_PREFIXES.iter().any(|prefix| link[..*offset].ends_with(prefix))).min()
+    for (offset, _) in link.char_indices().skip_while(|(offset, _)| *offset < search_start) {
+        let (before, after) = link.split_at(offset);
+        let starts_link = after.starts_with("http") || after.starts_with("file");
+        if starts_link && SEPARATORS_BEFORE_TARGET.iter().any(|separator| before.ends_with(separator)) {
+            return Some(offset);
+        }
+    }
+    None
+}
+
+/// A redirect may have links in several parameters, as in `?from=http…&url=http…%23story.…`. A link to a solution
+/// contains the word `story`. Returns the offset of the last `&` before that word.
+fn find_solution_parameter(link: &str) -> Option<usize> {
+    // In this format the target is part of the path, and not a parameter.
+    if link.contains(PROOFPOINT_V3_MARKER) {
+        return None;
+    }
+
+    let story_offset = link.find("story")?;
+    link[..story_offset].rfind('&')
 }
 
 /// Decodes version 3 of the Proofpoint filter's format: `LINK__;CHARACTERS!!…`. The filter moves special characters
 /// from LINK to CHARACTERS, which it encodes in base64url. In LINK, `*` stands for the next character from CHARACTERS,
 /// `**A` for the next two, `**B` for the next three, and so on.
+///
+/// For example, `Iw` is `#` in base64url, so `http://a/*b__;Iw!!…` becomes `http://a/#b`.
 pub fn decode_proofpoint_v3(encoded: &str) -> String {
     let Some((link, characters)) = encoded.rsplit_once("__;") else { return encoded.to_string() };
     let mut moved_bytes = decode_base64url(characters).into_iter();
@@ -90,7 +104,8 @@ pub fn decode_proofpoint_v3(encoded: &str) -> String {
         match rest {
             [] => return String::from_utf8_lossy(&decoded).into_owned(),
             [b'*', b'*', count_digit, tail @ ..] => {
-                let count = 2 + BASE64URL.find(char::from(*count_digit)).unwrap_or(0);
+                let digit_value = BASE64URL.find(char::from(*count_digit)).unwrap_or(0);
+                let count = digit_value + 2;
                 decoded.extend(moved_bytes.by_ref().take(count));
                 rest = tail;
             }
@@ -112,10 +127,10 @@ fn decode_base64url(text: &str) -> Vec<u8> {
     let mut bits: Vec<u8> = Vec::new();
     for digit in text.chars().map_while(|c| BASE64URL.find(c)) {
         for position in (0..6).rev() {
-            bits.push((digit >> position) as u8 & 1);
+            bits.push(((digit >> position) & 1) as u8);
         }
     }
 
     // Bits that do not fill a last byte are padding.
-    bits.chunks_exact(8).map(|byte_bits| byte_bits.iter().fold(0, |byte, bit| byte << 1 | bit)).collect()
+    bits.chunks_exact(8).map(|byte_bits| byte_bits.iter().fold(0, |byte, bit| (byte << 1) | bit)).collect()
 }

@@ -1,7 +1,8 @@
 //! Finds a link to a student's solution in a line of text, such as `Ada: <http://127.0.0.1:8080/#story.…>`.
 //!
-//! A solution is a *story*, a script of commands. It is encoded in the link's *fragment*, the part after `#`. A mail
-//! filter may have embedded the link in a link to its own server, and escaped some characters.
+//! A solution is a *story*, a script of commands. It is encoded in the link's *fragment*, the part after `#`, and
+//! starts with [`STORY_PREFIX`], which is `story.`. A mail filter may have embedded the link in a link to its own
+//! server, and escaped some characters.
 
 use crate::stories::PAGE_STORIES;
 use crate::stories::level::LEVELS;
@@ -10,10 +11,14 @@ use crate::stories::link::{self, INVISIBLE_CHARS, STORY_PREFIX};
 /// Characters that may surround a link. They are part of neither the link nor the student's name.
 pub const DELIMITERS: [char; 16] =
     [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
-/// The forms of the `#` before a fragment: plain, percent-encoded once or twice, in the mail encoding quoted-printable,
-/// and as the placeholder of the Proofpoint mail filter.
-const FRAGMENT_MARKERS: [&str; 5] = ["#", "%23", "%2523", "=23", "*"];
-/// The additional characters in a fragment of earlier versions, such as `lab+3;timer+1`.
+/// The forms that the `#` before a fragment can take.
+const FRAGMENT_MARKERS: [&str; 5] = [
+    "#", "%23",   // Percent-encoded by a mail filter.
+    "%2523", // Percent-encoded twice.
+    "=23",   // In quoted-printable, an encoding for emails.
+    "*",     // Replaced by the Proofpoint mail filter.
+];
+/// Earlier versions wrote a story without the prefix `story.`, and with these characters too: `#lab+3;timer+1`.
 const LEGACY_FRAGMENT_CHARS: &str = "+;~':!*()";
 
 pub struct FoundLink<'a> {
@@ -30,23 +35,32 @@ pub fn next_link(text: &str) -> Option<FoundLink<'_>> {
     let up_to_fragment = &text[..fragment_start];
     let (fragment, mut after) = read_fragment(&text[fragment_start..]);
 
-    let is_rewritten_by_filter = !up_to_fragment.ends_with('#') || after.starts_with(['_', '/']);
-    if is_rewritten_by_filter {
-        // Skip the parameters that the filter has appended, so that they are not read as a name.
-        after = after.trim_start_matches(|c: char| !c.is_whitespace() && !"\"<>)]".contains(c));
+    // A filter may append text of its own, as in `…%23story.x&data=…` or `…#story.x___.YzJ1`. Skip that text, so that
+    // it is not read as a name.
+    let is_marker_escaped = !up_to_fragment.ends_with('#');
+    let continues_after_fragment = after.starts_with(['_', '/']);
+    if is_marker_escaped || continues_after_fragment {
+        let link_end = after.find(ends_link).unwrap_or(after.len());
+        after = &after[link_end..];
     }
 
     let link_start = find_link_start(up_to_fragment);
     Some(FoundLink { before: &text[..link_start], fragment, after })
 }
 
-/// Returns the offset after the first of the [`FRAGMENT_MARKERS`] that is followed by an encoded story. Inside a URL,
-/// `#` and `%23` count whatever follows them.
+fn ends_link(c: char) -> bool {
+    c.is_whitespace() || ['"', '<', '>', ')', ']'].contains(&c)
+}
+
+/// Returns the offset at which the first fragment starts. That is after any of the [`FRAGMENT_MARKERS`] if `story.`
+/// follows. Inside a URL, it is also after a `#` or `%23` with other text, such as the name in `http://a/#figure8`.
 fn find_fragment_start(text: &str) -> Option<usize> {
     let mut is_in_url = false;
-    for (offset, symbol) in text.match_indices([' ', ':', '#', '%', '=', '*']) {
+    for (offset, c) in text.char_indices() {
         let rest = &text[offset..];
-        if symbol == " " {
+
+        // A URL reaches from `://`, which may be percent-encoded, to the next space.
+        if c == ' ' {
             is_in_url = false;
         } else if rest.starts_with("://") || rest.starts_with("%3A%2F%2F") {
             is_in_url = true;
@@ -81,10 +95,12 @@ fn read_fragment(text: &str) -> (String, &str) {
             break;
         }
 
-        let is_legacy_char = !fragment.starts_with(STORY_PREFIX) && LEGACY_FRAGMENT_CHARS.contains(c);
-        if is_fragment_char(c) || is_legacy_char {
+        let may_be_legacy = !fragment.starts_with(STORY_PREFIX);
+        if is_fragment_char(c) || (may_be_legacy && LEGACY_FRAGMENT_CHARS.contains(c)) {
             fragment.push(c);
-        } else if !INVISIBLE_CHARS.contains(&c) {
+        } else if INVISIBLE_CHARS.contains(&c) {
+            // Drop it. Some programs insert these characters into long words, to allow line breaks.
+        } else {
             break;
         }
         rest = &rest[c.len_utf8()..];
@@ -114,7 +130,8 @@ pub fn is_fragment_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "._-".contains(c)
 }
 
-/// Returns the story that the fragment encodes, or the built-in story that it names.
+/// Returns the story that the fragment encodes, or the built-in story that it names: an example of the web page, or a
+/// puzzle ("level").
 pub fn decode_story(fragment: &str) -> Option<String> {
     link::decode_fragment(fragment, &[PAGE_STORIES, LEVELS])
 }
