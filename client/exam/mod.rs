@@ -1,10 +1,6 @@
 //! The exam: an autograder for a course assignment in which students write a Raft node in Python. It also grades the
 //! students' solutions to the puzzles of `client play`.
 //!
-//! This module is optional: the rest of the client calls only the four functions that it exports. To remove it, delete
-//! this directory and remove `exam` from the default features in `Cargo.toml`. The rest of the project still builds and
-//! passes its tests, except for the repository checks in `tests/tidy/` and `.ci/run`, which expect this directory.
-//!
 //! # Where the grading logic is
 //!
 //! - `student/rules.rs` finds violations of Raft's rules in the calls between a student's nodes. Both `client exam` and
@@ -14,7 +10,7 @@
 //!
 //! # Modules
 //!
-//! Each module uses only modules that are listed below it. A *story* is a script of commands such as `crash 1`.
+//! Each module uses only modules that are listed below it.
 //!
 //! ```text
 //! module    contains
@@ -23,12 +19,18 @@
 //! play.rs   `client play FILE.py`: runs the nodes in virtual time
 //! links/    `client play --check`: grades solutions to the puzzles
 //! student/  runs a Python file as three nodes, and records their calls
-//! stories/  the built-in stories for a student's nodes
+//! stories/  the built-in stories for a student's nodes: scripts of commands such as `crash 1`
 //! csv.rs    formats CSV rows
 //! ```
 //!
 //! `Dockerfile` builds an image with the client and Python. The help text and flags are in `client/commands`. The web
 //! UI and the story parser are outside this directory too, because the project's own Rust nodes also use them.
+//!
+//! # Removing the exam
+//!
+//! This module is optional: the rest of the client calls only the four functions that it exports. To remove it, delete
+//! this directory and remove `exam` from the default features in `Cargo.toml`. The rest of the project still builds and
+//! passes its tests, except for the repository checks in `tests/tidy/` and `.ci/run`, which expect this directory.
 
 mod cluster;
 mod csv;

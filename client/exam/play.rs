@@ -5,7 +5,8 @@
 
 use std::fs::File;
 use std::io;
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
+use std::sync::Arc;
 
 use crate::exam::stories::STUDENT_STORIES;
 use crate::exam::student::processes::Python;
@@ -26,6 +27,7 @@ const DEFAULT_STORY: &str = "start";
 pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let path = path::absolute(file).map_err(usage_error)?;
+    // Fail early if the file is unreadable.
     File::open(&path).map_err(usage_error)?;
 
     if arguments.has("--csv") {
@@ -39,25 +41,40 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
     let python = Python::require("play FILE.py")?;
 
     if story_args == ["-"] {
-        let story = stories::load_story(io::stdin().lock(), "standard input")?;
-        let mut player = StudentPlayer::new(&python, path)?;
-        if arguments.has("--json") {
-            let json = player.play(&story);
-            return print(&json.to_string());
-        }
-        return play_and_print(player, &story);
+        play_from_stdin(&python, path, arguments)
+    } else {
+        serve_web_ui(&python, file, path, story_args, arguments)
     }
+}
 
+fn play_from_stdin(python: &Arc<Python>, path: PathBuf, arguments: &Arguments) -> Result<(), Failure> {
+    let story = stories::load_story(io::stdin().lock(), "standard input")?;
+    let mut player = StudentPlayer::new(python, path)?;
+    if arguments.has("--json") {
+        let json = player.play(&story);
+        return print(&json.to_string());
+    }
+    play_and_print(player, &story)
+}
+
+/// `file` is the student's file as the user has named it, and `path` is its absolute path.
+fn serve_web_ui(
+    python: &Arc<Python>,
+    file: &str,
+    path: PathBuf,
+    story_args: &[&str],
+    arguments: &Arguments,
+) -> Result<(), Failure> {
     let fragment = match story_args {
         [] => DEFAULT_STORY.to_string(),
-        [story] => story_fragment(story)?,
+        [story_arg] => story_fragment(story_arg)?,
         [_, extra, ..] => {
             return Err(Failure::Usage(format!(
                 "unexpected argument {extra:?}; play takes one Python file and one story"
             )));
         }
     };
-    let player = StudentPlayer::new(&python, path)?;
+    let player = StudentPlayer::new(python, path)?;
 
     let version = &python.version;
     print(&format!(
@@ -67,47 +84,50 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
     server::serve_stories(arguments, player, &fragment)
 }
 
-/// Returns the URL fragment that opens `story` in the web UI. `story` is the name of a built-in story, a file path, or
-/// a link. A link is either a full URL or only its fragment.
-fn story_fragment(story: &str) -> Result<String, Failure> {
-    let fragment = story.split_once('#').map_or(story, |(_, fragment)| fragment);
-    let is_link = (is_encoded_story(fragment) || story.contains('#')) && !Path::new(story).is_file();
-    let is_builtin = STUDENT_STORIES.iter().any(|builtin| builtin.name == story);
+/// Returns the URL fragment that opens a story in the web UI. `story_arg` is the name of a built-in story, a link, or a
+/// file path. A link is either a full URL or only its fragment.
+fn story_fragment(story_arg: &str) -> Result<String, Failure> {
+    // The fragment for a built-in story is its name.
+    if STUDENT_STORIES.iter().any(|builtin| builtin.name == story_arg) {
+        return Ok(story_arg.to_string());
+    }
 
-    if is_link || is_builtin {
+    let looks_like_link = story_arg.contains('#') || is_encoded_story(story_arg);
+    if looks_like_link && !Path::new(story_arg).is_file() {
+        let fragment = story_arg.split_once('#').map_or(story_arg, |(_url, fragment)| fragment);
         if link::decode_fragment(fragment, &[STUDENT_STORIES]).is_none() {
             return Err(Failure::Usage("this link is damaged. Copy the whole link again".to_string()));
         }
         return Ok(fragment.to_string());
     }
 
-    let file = File::open(story).map_err(|error| {
+    let file = File::open(story_arg).map_err(|error| {
         let names = STUDENT_STORIES.iter().map(|builtin| builtin.name).collect::<Vec<_>>().join(", ");
         let reason = container::explain_file_error(&error);
         Failure::Usage(format!(
-            "{story} is not a built-in story ({names}) or a link, and cannot be read as a file: {reason}"
+            "{story_arg} is not a built-in story ({names}) or a link, and cannot be read as a file: {reason}"
         ))
     })?;
-    let text = stories::load_story(file, story)?;
+    let text = stories::load_story(file, story_arg)?;
     Ok(link::encode_fragment(&text))
 }
 
-/// An encoded story starts with `story.`, but so does the file name `story.txt`. To tell them apart, this also requires
-/// an encoded line break (`..`) or the command `lab`, with which every story starts.
+/// The story with the lines `lab 3` and `timer 1` is encoded as `story.lab.3..timer.1`. The file name `story.txt` has
+/// the same prefix, so this also requires an encoded line break (`..`) or the command `lab`, which starts every story.
 fn is_encoded_story(fragment: &str) -> bool {
     let Some(encoded) = fragment.strip_prefix(link::STORY_PREFIX) else { return false };
     encoded.contains("..") || encoded.starts_with("lab")
 }
 
 /// Plays the story. Prints its events, the messages that are still in flight, and any rule violations. Returns an error
-/// if a command or an assertion in the story fails.
+/// if a command or a claim (an assertion) in the story fails.
 fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
     if story.trim().is_empty() {
         return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));
     }
     player.run_story(story);
 
-    for (_, line) in &player.results.trace {
+    for (_step, line) in &player.results.trace {
         print_report(&format!("{}\n", line.text()))?;
     }
     for message in player.in_flight_lines() {

@@ -25,7 +25,7 @@ struct Monitor {
     reported_violations: Vec<ReportedViolation>,
     /// The contents of the student's file when it was last read. The student may edit it while the nodes run.
     source_code: Vec<u8>,
-    /// The time at which a change of `source_code` was last noticed.
+    /// The time at which a change of `source_code` was last noticed. The first read counts as a change.
     edited_at: f64,
 }
 
@@ -54,7 +54,9 @@ pub fn run_until_quit(
             if quit_receiver.recv_timeout(PAGE_UPDATE_INTERVAL).is_ok() {
                 return Ok(());
             }
-            tape.push(monitor.page_writer.drain_lines(&mut network.history()));
+            let mut history = network.history();
+            let new_lines = monitor.page_writer.drain_lines(&mut history);
+            tape.push(new_lines);
         }
 
         let source_code = fs::read(file).unwrap_or_default();
@@ -69,11 +71,13 @@ pub fn run_until_quit(
 }
 
 impl Monitor {
+    /// Looks for violations, prints the new ones, and sends all current ones to the page.
     fn update_verdict(&mut self, network: &Network, tape: &Tape, now: f64) -> Result<(), Failure> {
+        // The history is locked until the `drop`.
         let history = network.history();
         let violations = history.check_real_time_run(now);
         let inactivity = history.check_inactivity(now);
-        let mut remark = history.warnings();
+        let warnings = history.warnings();
         let all_restarted_since_edit = history.started_at.values().all(|started_at| *started_at > self.edited_at);
         drop(history);
 
@@ -87,14 +91,14 @@ impl Monitor {
 
         let mut page_violations: Vec<Json> =
             self.reported_violations.iter().map(|reported| reported.page_json.clone()).collect();
-        // Inactivity is not added to `reported_violations`, so the page shows it only while it lasts.
+        // Inactivity means that the nodes have stopped calling each other. It is not added to `reported_violations`, so
+        // the page shows it only while it lasts.
         if let Some(inactivity) = inactivity {
             page_violations.push(self.page_writer.violation_json(&inactivity));
         }
 
-        if !ALL_NODES.iter().any(|node| network.is_running(*node)) {
-            remark = "no node is running; see their output above".to_string();
-        }
+        let is_any_running = ALL_NODES.iter().any(|node| network.is_running(*node));
+        let remark = if is_any_running { warnings } else { "no node is running; see their output above".to_string() };
         tape.set_verdict(&verdict_json(page_violations, &remark));
         Ok(())
     }

@@ -43,9 +43,14 @@ impl StudentNodes {
         unpoisoned(self.processes.lock())
     }
 
-    /// Starts or restarts `nodes` with the current version of the file. All `candidates` get the same short election
-    /// timeout, so they start an election simultaneously, before any other node does.
-    pub fn start(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
+    /// Starts or restarts `nodes` with the current version of the file.
+    pub fn start(&self, nodes: &[NodeId]) -> Result<(), Failure> {
+        self.start_with_candidates(nodes, &[])
+    }
+
+    /// Like [`Self::start`]. All `candidates` get the same short election timeout, so they start an election
+    /// simultaneously, before any other node does.
+    fn start_with_candidates(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let mut processes = self.processes();
         for node in nodes {
             processes.stop(*node);
@@ -64,7 +69,7 @@ impl StudentNodes {
     fn apply_fault(&self, node: NodeId, fault: &Fault) -> Result<(), NoAnswer> {
         match fault {
             Fault::Cut { way, peers } => {
-                let mut history = self.record_fault(node, fault);
+                let mut history = self.lock_history_and_record(node, fault);
                 for peer in peers {
                     if matches!(way, CutDirection::To | CutDirection::Both) {
                         history.link_faults.insert((node, *peer), LinkFault::Cut);
@@ -75,19 +80,19 @@ impl StudentNodes {
                 }
             }
             Fault::Delay { peer, by } => {
-                let mut history = self.record_fault(node, fault);
+                let mut history = self.lock_history_and_record(node, fault);
                 history.link_faults.insert((node, *peer), LinkFault::Delay(*by));
             }
             Fault::Heal => {
-                let mut history = self.record_fault(node, fault);
+                let mut history = self.lock_history_and_record(node, fault);
                 history.link_faults.retain(|(from, to), _| *from != node && *to != node);
             }
             Fault::Crash { back_after: None } => {
-                drop(self.record_fault(node, fault));
+                self.record_fault(node, fault);
                 self.processes().stop(node);
             }
             Fault::Pause { lasts } => {
-                drop(self.record_fault(node, fault));
+                self.record_fault(node, fault);
                 self.processes().pause(node, *lasts).map_err(|error| NoAnswer::fault_rejected(error.message()))?;
             }
             Fault::Loss { .. }
@@ -101,9 +106,13 @@ impl StudentNodes {
         Ok(())
     }
 
-    /// Adds the fault to the history, and returns the locked history. Drop the guard before calling a method of
-    /// [`Processes`], because those methods lock the history too.
-    fn record_fault(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
+    /// Adds the fault to the history, and unlocks the history again, because the methods of [`Processes`] lock it too.
+    fn record_fault(&self, node: NodeId, fault: &Fault) {
+        drop(self.lock_history_and_record(node, fault));
+    }
+
+    /// Adds the fault to the history, and keeps the history locked, so that the caller can change the links in it.
+    fn lock_history_and_record(&self, node: NodeId, fault: &Fault) -> MutexGuard<'_, History> {
         let mut history = self.network.history();
         history.record_disruption(self.network.clock.now(), RunEvent::FaultInjected(node, fault.clone()));
         history
@@ -157,13 +166,15 @@ impl NodeControl for StudentNodes {
     /// Makes node_1 and node_3 candidates at the same time. To do so, it restarts all nodes, and gives node_1 and
     /// node_3 the same election timeout.
     fn split_vote(&self) -> Result<SplitVoteReport, String> {
-        self.start(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]]).map_err(|error| error.message().to_string())?;
+        self.start_with_candidates(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]])
+            .map_err(|error| error.message().to_string())?;
 
         let text =
             "restarting all nodes; node_1 and node_3 get the same timeout, and both start an election in 6 to 10 s";
         Ok(SplitVoteReport { output: text.to_string(), summary: text.to_string() })
     }
 
+    /// These are not the project's own nodes, so they have no key/value API.
     fn is_builtin(&self) -> bool {
         false
     }

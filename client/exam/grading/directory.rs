@@ -17,7 +17,8 @@ use crate::terminal::options::is_python_file;
 
 /// Every Raft node must define this method. A file that does not contain the name is not the student's node.
 const REQUIRED_METHOD_NAME: &[u8] = b"request_vote";
-/// Files and directories that the operating system or Python creates, in lower case.
+/// Files and directories that the operating system or Python creates, in lower case. `icon\r` holds the icon of a
+/// directory on macOS.
 const SYSTEM_NAMES: [&str; 7] =
     ["__pycache__", "__macosx", "site-packages", "thumbs.db", "desktop.ini", "icon\r", "lost+found"];
 const ARCHIVE_EXTENSIONS: [&str; 8] = ["zip", "rar", "7z", "tar", "tgz", "gz", "bz2", "xz"];
@@ -38,13 +39,13 @@ pub struct UnreadableEntry {
 impl StudentDir {
     pub fn read(dir: &Path) -> StudentDir {
         let mut contents = StudentDir::default();
-        let mut files = Vec::new();
-        contents.find_python_files(dir, &mut files);
+        let mut files = contents.find_python_files(dir);
 
-        // Ignore Python files in the `venv` directory, unless the student has none elsewhere.
-        let is_in_venv = |file: &PathBuf| file.parent().is_some_and(|dir| dir.ends_with("venv"));
-        if !files.iter().all(is_in_venv) {
-            files.retain(|file| !is_in_venv(file));
+        // Ignore the files in a directory named `venv`, unless the student has none elsewhere. Only its top level is
+        // left to test, because `DirListing::read` omits its subdirectories.
+        let is_outside_venv = |file: &PathBuf| !file.parent().is_some_and(|dir| dir.ends_with("venv"));
+        if files.iter().any(is_outside_venv) {
+            files.retain(is_outside_venv);
         }
 
         for file in files {
@@ -59,16 +60,17 @@ impl StudentDir {
         contents
     }
 
-    /// Adds the Python files at any depth below `dir` to `python_files`, and records the unreadable entries.
-    fn find_python_files(&mut self, dir: &Path, python_files: &mut Vec<PathBuf>) {
+    /// Returns the Python files at any depth below `dir`, and records the unreadable entries.
+    fn find_python_files(&mut self, dir: &Path) -> Vec<PathBuf> {
         let listing = match DirListing::read(dir) {
             Ok(listing) => listing,
             Err(reason) => {
                 self.unreadable_entries.push(UnreadableEntry { path: dir.to_owned(), reason });
-                return;
+                return Vec::new();
             }
         };
 
+        let mut python_files = Vec::new();
         for file in listing.files {
             if let Some(reason) = archive_notice(&file) {
                 self.unreadable_entries.push(UnreadableEntry { path: file, reason });
@@ -77,8 +79,9 @@ impl StudentDir {
             }
         }
         for subdir in listing.dirs {
-            self.find_python_files(&subdir, python_files);
+            python_files.extend(self.find_python_files(&subdir));
         }
+        python_files
     }
 
     pub fn has_no_submission(&self) -> bool {
@@ -92,7 +95,8 @@ fn contains_required_method(text: &[u8]) -> bool {
 
 /// The entries of a directory, sorted by name. Hidden files and system files are omitted.
 pub struct DirListing {
-    /// Includes pipes, devices and all symbolic links. Following a link to a directory could loop.
+    /// Everything other than a directory, including pipes and devices. A symbolic link to a directory counts as a file
+    /// too, because following it could lead into a loop.
     pub files: Vec<PathBuf>,
     pub dirs: Vec<PathBuf>,
 }
@@ -164,6 +168,7 @@ pub fn lowercase_extension(file: &Path) -> String {
     file.extension().unwrap_or_default().to_string_lossy().to_lowercase()
 }
 
+/// Returns the message for a failure to read `path`, with control characters escaped.
 pub fn read_error(path: &Path, error: &io::Error) -> String {
     let reason =
         container::explain_file_error_with_hint(error, "To run the exam in a container, see client/docs/exam.md");

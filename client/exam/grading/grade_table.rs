@@ -1,9 +1,11 @@
 //! Formats the table of grades that `client exam --csv` writes. It has one row per student's file, and one column per
-//! check. The column `ok` counts the graded checks that passed, and `findings` says what went wrong. For example:
+//! check. A check's cell holds its grade, such as `ok` or `FAIL`. The column with the heading `ok` counts the graded
+//! checks that passed, and `findings` says what went wrong. For example, with the checks `starts` and `votes`:
 //!
 //! ```text
-//! file,starts,votes,ok,findings,same-log
-//! ada.py,ok,ok,3,,ok
+//! file,starts,votes,ok,findings
+//! ada.py,ok,ok,2,
+//! bob.py,ok,FAIL,1,votes: …
 //! ```
 
 use super::checks::{Check, CheckOutcome, Grade};
@@ -23,7 +25,7 @@ struct FixedCells<'a> {
 
 pub fn header(checks: &[&Check]) -> String {
     let headings = FixedCells { file: "file", ok_count: "ok", findings: "findings" };
-    format_row(checks, headings, |check| check.name.to_string())
+    arrange_row(checks, headings, |check| check.name.to_string())
 }
 
 pub fn row(checks: &[&Check], outcomes: &[CheckOutcome], file: &str) -> String {
@@ -33,13 +35,13 @@ pub fn row(checks: &[&Check], outcomes: &[CheckOutcome], file: &str) -> String {
         findings: &format_findings(outcomes),
     };
 
-    // Look up each outcome by name, because `outcomes` may have one more element than `checks`. A failed startup check
-    // is in `outcomes` even if the user did not select it.
+    // Look up each outcome by name, because the positions may differ: a failed startup check is in `outcomes` even if
+    // the user did not select it. Every selected check has an outcome, so the default is only a fallback.
     let grade_cell = |check: &Check| {
         let outcome = outcomes.iter().find(|outcome| outcome.check.name == check.name);
         outcome.map_or(Grade::Inconclusive, CheckOutcome::grade).to_string()
     };
-    format_row(checks, fixed_cells, grade_cell)
+    arrange_row(checks, fixed_cells, grade_cell)
 }
 
 /// Lists the warnings, and why each check did not pass. Omits the failures of ungraded checks ([`Grade::Note`]).
@@ -60,7 +62,7 @@ fn format_findings(outcomes: &[CheckOutcome]) -> String {
 }
 
 /// Puts the cells in the order of the columns. `check_cell` returns the cell for a check.
-fn format_row(checks: &[&Check], fixed_cells: FixedCells, check_cell: impl Fn(&Check) -> String) -> String {
+fn arrange_row(checks: &[&Check], fixed_cells: FixedCells, check_cell: impl Fn(&Check) -> String) -> String {
     let (trailing_checks, leading_checks): (Vec<&Check>, Vec<&Check>) =
         checks.iter().partition(|check| TRAILING_CHECK_COLUMNS.contains(&check.name));
 
@@ -77,15 +79,13 @@ fn format_row(checks: &[&Check], fixed_cells: FixedCells, check_cell: impl Fn(&C
 pub fn is_grade_table(text: &str) -> bool {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let Some((first_line, _)) = text.split_once("\r\n") else { return false };
-    let Some(after_file) = first_line.strip_prefix("file") else { return false };
-    let Some((leading_columns, trailing_columns)) = after_file.split_once(",ok,findings") else { return false };
-
-    // Reject a first column such as `filename`.
-    if !after_file.starts_with(',') {
+    let Some((leading_columns, trailing_columns)) = first_line.split_once(",ok,findings") else { return false };
+    if leading_columns != "file" && !leading_columns.starts_with("file,") {
         return false;
     }
 
     let looks_like_check_name = |name: &str| name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'-'));
-    let is_trailing_column = |name: &str| name.is_empty() || TRAILING_CHECK_COLUMNS.contains(&name);
-    leading_columns.split(',').all(looks_like_check_name) && trailing_columns.split(',').all(is_trailing_column)
+    let mut trailing_names = trailing_columns.split(',').filter(|name| !name.is_empty());
+    leading_columns.split(',').all(looks_like_check_name)
+        && trailing_names.all(|name| TRAILING_CHECK_COLUMNS.contains(&name))
 }

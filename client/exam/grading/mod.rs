@@ -58,13 +58,15 @@ const CSV_FILE: OutputFileKind = OutputFileKind {
     has_expected_format: grade_table::is_grade_table,
 };
 
+/// Runs `client exam`. Returns an error with the exit code if a graded check has not passed.
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;
-    // `--jobs` is obsolete and has no effect. It is still accepted, and validated, for backward compatibility.
+    // `--jobs` is obsolete and has no effect. For backward compatibility, a number from 1 to 100 is still accepted.
     arguments.number("--jobs", 1, 100)?;
 
     let mut exam_output = ExamOutput::open(arguments.value("--csv"))?;
-    let submissions = Submissions::find(&arguments.positional, &|path| is_own_output(path, arguments))?;
+    let is_not_a_submission = |path: &Path| is_own_output(path, arguments);
+    let submissions = Submissions::find(&arguments.positional, &is_not_a_submission)?;
     let paths = submissions.absolute_paths()?;
     let python = Python::require("exam")?;
     let pages_dir = arguments.value("--save").map(Path::new);
@@ -79,8 +81,22 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     // A worker often blocks while it waits for its nodes, so one extra thread keeps the CPUs busy.
     let threads = thread::available_parallelism().map_or(1, NonZero::get) + 1;
     let builds_pages = pages_dir.is_some();
-    let mut result_collector = queue::start(&python, paths, &checks, threads, builds_pages).map_err(as_usage_error)?;
+    let result_collector = queue::start(&python, paths, &checks, threads, builds_pages).map_err(as_usage_error)?;
 
+    let exit_codes = report_results(&submissions, &checks, result_collector, pages_dir, &mut exam_output)?;
+    exam_output.finish()?;
+    combine_exit_codes(&exit_codes)
+}
+
+/// Writes each file's report, pages and row of the table as soon as its checks are done, and then an overview of all
+/// files. Returns one exit code per file.
+fn report_results(
+    submissions: &Submissions,
+    checks: &[&Check],
+    mut result_collector: queue::ResultCollector,
+    pages_dir: Option<&Path>,
+    exam_output: &mut ExamOutput,
+) -> Result<Vec<u8>, Failure> {
     let mut summary_lines = String::new();
     let mut exit_codes = Vec::new();
     for (index, file) in submissions.rows.iter().enumerate() {
@@ -97,7 +113,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
             let page_list = pages::save_pages(dir, &name, &outcomes);
             exam_output.print(&page_list)?;
         }
-        exam_output.add_csv_row(&grade_table::row(&checks, &outcomes, &name))?;
+        exam_output.add_csv_row(&grade_table::row(checks, &outcomes, &name))?;
     }
 
     let file_count = submissions.rows.len();
@@ -105,8 +121,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
         exam_output.print(&format!("\n{file_count} files\n{summary_lines}"))?;
     }
     exam_output.print(&submissions.ungraded_section())?;
-    exam_output.finish()?;
-    combine_exit_codes(&exit_codes)
+    Ok(exit_codes)
 }
 
 /// Returns the checks listed in `--only`, or all checks if the flag is absent.
@@ -136,7 +151,8 @@ fn banner(python: &Python) -> String {
     )
 }
 
-/// Returns true if this run writes to `path` or below it, or if it is a table or a page of an earlier run.
+/// The exam's output may be in the directory that it grades, and must not be taken for a submission. Returns true if
+/// this run writes to `path` or below it, or if `path` is a table or a page of an earlier run.
 fn is_own_output(path: &Path, arguments: &Arguments) -> bool {
     let file_start = if path.is_file() { read_head(path).unwrap_or_default() } else { String::new() };
     let has_page_name = CHECKS.iter().any(|check| path.to_string_lossy().ends_with(&format!("-{}.html", check.name)));
@@ -152,6 +168,8 @@ fn receives_output_of_this_run(path: &Path, arguments: &Arguments) -> bool {
     // If the shell has redirected the report to a file, `/dev/stdout` or `/dev/stderr` is a link to that file.
     let names = [arguments.value("--csv"), arguments.value("--save"), Some("/dev/stdout"), Some("/dev/stderr")];
     let mut destinations = names.into_iter().flatten().filter_map(|name| fs::canonicalize(name).ok());
+
+    // For `--csv results/grades.csv`, this is true for both `results/grades.csv` and `results`.
     destinations.any(|destination| destination.starts_with(&path))
 }
 
@@ -185,6 +203,7 @@ impl ExamOutput {
 
     fn finish(self) -> Result<(), Failure> {
         let Some(mut writer) = self.csv_writer else { return Ok(()) };
+        // Excel reads the table as UTF-8 only if it starts with a byte order mark. An ASCII table needs none.
         writer.add_bom_unless_ascii().map_err(as_usage_error)?;
         writer.finish().map_err(as_usage_error)
     }

@@ -3,7 +3,7 @@
 //!
 //! The check has two *trials*, which are separate runs of the nodes. The first tests the output for vote requests and
 //! elections, and the second for heartbeats and log entries. A failure comes with a *story*, a script that reproduces
-//! it in `client play`.
+//! it in `client play`. The check is *inconclusive* if it cannot tell, for example because the nodes replicate nothing.
 
 use std::ops::Range;
 
@@ -36,37 +36,39 @@ struct MissingLine {
     evidence: EvidenceLine,
 }
 
+/// What the second trial has found.
+struct ReplicationOutput {
+    leader: NodeId,
+    has_held_election: bool,
+    is_entry_printed: bool,
+    missing_lines: Vec<MissingLine>,
+}
+
 pub fn check_event_output(world: &mut World) -> CheckResult {
     // In the first trial, only node_1 runs the student's file. Its peers are stubs, which send fixed replies.
-    let mut trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
-    let mut missing_lines = test_election_output(&mut trial)?;
-    let first_failing_story = if missing_lines.is_empty() { None } else { Some(trial.story()) };
+    let mut first_trial = start_serving_nodes(world, &PEERS_REFUSE_VOTES)?;
+    let mut missing_lines = test_election_output(&mut first_trial)?;
+    let first_failing_story = if missing_lines.is_empty() { None } else { Some(first_trial.story()) };
 
     // In the second trial, all three nodes run the student's file.
-    let (mut trial, leader) = start_with_leader(world, &[])?;
-    let has_held_election = !trial.calls_since(0.0, |call| call.is_vote_request() || call.is_custom()).is_empty();
-    trial.wait_between_heartbeats()?;
-    let leader = trial.wait_for_leader()?.unwrap_or(leader);
-    let client_call = trial.append_with_retries(leader, TEST_ENTRY)?;
-    let is_entry_printed = wait_until_follower_prints_entry(&mut trial, leader)?;
-
-    missing_lines.extend(missing_heartbeat_line(&trial)?);
-    // A follower may wait with printing until the entry is committed, so expect a line only if the append succeeded.
-    if client_call.returned_truthy() && !is_entry_printed {
-        missing_lines.extend(missing_entry_line(&trial));
-    }
+    let (mut trial, first_leader) = start_with_leader(world, &[])?;
+    let replication = test_replication_output(&mut trial, first_leader)?;
+    missing_lines.extend(replication.missing_lines);
     if !missing_lines.is_empty() {
         return fail_with_missing_lines(&mut trial, missing_lines, first_failing_story);
     }
 
-    if !is_entry_printed {
+    // No line is missing. That proves something only if the events have happened.
+    if !replication.is_entry_printed {
+        // Nodes that send the entry in their own format get a more precise reason.
         trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
         return trial.inconclusive_with_problem("the check needs a leader that replicates strings");
     }
-    let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
-    if !has_held_election {
-        return trial.inconclusive(format!("{leader} leads without an election"));
+    if !replication.has_held_election {
+        return trial.inconclusive(format!("{} leads without an election", replication.leader));
     }
+
+    let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
     Ok(format!("elections, votes, heartbeats and entries are printed{hint}"))
 }
 
@@ -88,13 +90,36 @@ fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckErro
     }
 
     if let Some(outgoing_request) = trial.calls_since(0.0, RecordedCall::is_vote_request).first() {
-        let times = outgoing_request.at - MAX_EARLY_PRINT..outgoing_request.at + PRINT_DELAY;
-        if !has_printed(trial, STUDENT_NODE, times) {
+        let times = (outgoing_request.at - MAX_EARLY_PRINT)..(outgoing_request.at + PRINT_DELAY);
+        if !has_printed_during(trial, STUDENT_NODE, times) {
             let evidence = outgoing_request.evidence_line("node_1 prints nothing");
             missing_lines.push(MissingLine { message: "no line shows an election", evidence });
         }
     }
     Ok(missing_lines)
+}
+
+/// Appends an entry, and looks for the followers' lines about heartbeats and about that entry.
+fn test_replication_output(trial: &mut Trial, first_leader: NodeId) -> Result<ReplicationOutput, CheckError> {
+    // A custom call is one that the assignment does not define. It may be the student's own kind of vote request.
+    let has_held_election = !trial.calls_since(0.0, |call| call.is_vote_request() || call.is_custom()).is_empty();
+
+    // The leader may change during this wait.
+    trial.wait_between_heartbeats()?;
+    let leader = trial.wait_for_leader()?.unwrap_or(first_leader);
+    let client_call = trial.append_with_retries(leader, TEST_ENTRY)?;
+    let is_entry_printed = wait_until_follower_prints_entry(trial, leader)?;
+
+    let mut missing_lines = Vec::new();
+    if let Some(line) = missing_heartbeat_line(trial)? {
+        missing_lines.push(line);
+    }
+    // A follower may wait with printing until the entry is committed, so expect a line only if the append succeeded.
+    let is_entry_line_due = client_call.returned_truthy() && !is_entry_printed;
+    if is_entry_line_due && let Some(line) = missing_entry_line(trial) {
+        missing_lines.push(line);
+    }
+    Ok(ReplicationOutput { leader, has_held_election, is_entry_printed, missing_lines })
 }
 
 /// Returns false if the wait times out. One follower is enough, because other checks test replication.
@@ -125,7 +150,8 @@ fn missing_entry_line(trial: &Trial) -> Option<MissingLine> {
     Some(MissingLine { message: "no follower prints the string", evidence })
 }
 
-/// If the first trial found a missing line, its story is `first_failing_story`, and replaces the story of `trial`.
+/// Returns one failure for all missing lines. Its story is `first_failing_story` if the first trial found a missing
+/// line, and otherwise the story of `trial`. The story ends with a comment that says what is missing.
 fn fail_with_missing_lines(
     trial: &mut Trial,
     missing_lines: Vec<MissingLine>,
@@ -136,6 +162,7 @@ fn fail_with_missing_lines(
     let story_comment = format!("# {message}");
     let mut result = trial.fail(RULE_OUTPUT, message, evidence, &story_comment);
 
+    // `Trial::fail` always attaches the story of its own trial.
     if let Err(CheckError::Fail(failure)) = &mut result
         && let Some(story) = first_failing_story
     {
@@ -155,9 +182,9 @@ fn inconclusive_if_exception(trial: &Trial) -> Result<(), CheckError> {
 }
 
 fn callee_has_printed(trial: &Trial, call: &RecordedCall) -> bool {
-    has_printed(trial, call.to, call.at..call.at + PRINT_DELAY)
+    has_printed_during(trial, call.to, call.at..(call.at + PRINT_DELAY))
 }
 
-fn has_printed(trial: &Trial, node: NodeId, times: Range<f64>) -> bool {
+fn has_printed_during(trial: &Trial, node: NodeId, times: Range<f64>) -> bool {
     trial.has_printed(|printing_node, at, _| printing_node == node && times.contains(&at))
 }

@@ -14,6 +14,7 @@ use crate::terminal::file::OutputFileKind;
 use crate::terminal::json::Json;
 use crate::terminal::output::Failure;
 
+/// Opening a file through this refuses to overwrite an existing file that is not such a page.
 const HTML_FILE: OutputFileKind = OutputFileKind {
     flag: "--save",
     description: "a page of client exam",
@@ -23,6 +24,7 @@ const HTML_FILE: OutputFileKind = OutputFileKind {
 /// Saves the pages for a student's `file`. Returns one report line per page, with its path, or with the reason why it
 /// was not saved.
 pub fn save_pages(dir: &Path, file: &str, outcomes: &[CheckOutcome]) -> String {
+    // `../ada/node.py` becomes `ada-node`. A leading `.` would hide the page, and a leading `-` would look like a flag.
     let flat_name = file.trim_end_matches(".py").replace(['/', '\\'], "-");
     let name_prefix = flat_name.trim_start_matches(['.', '-']);
 
@@ -44,6 +46,7 @@ pub fn save_pages(dir: &Path, file: &str, outcomes: &[CheckOutcome]) -> String {
 }
 
 fn save_page(path: &Path, student_file: &str, failure: &CheckFailure) -> Result<(), Failure> {
+    // Add a note to the page's data, with the command that replays the story in `client play`.
     let mut page = failure.page.clone();
     if let Json::Object(members) = &mut page
         && let Some(command) = replay_command(student_file, &failure.story)
@@ -51,6 +54,7 @@ fn save_page(path: &Path, student_file: &str, failure: &CheckFailure) -> Result<
         let note = format!("See it: {command}");
         members.push(("notes".to_string(), Json::Array(vec![note.into()])));
     }
+
     let html = browser::standalone_page(&page);
 
     let mut writer = HTML_FILE.open(path)?;

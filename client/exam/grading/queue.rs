@@ -1,5 +1,5 @@
 //! Runs the autograder's checks on a pool of threads. Each job runs one check on one student's file. Each thread has
-//! its own [`StudentPlayer`], which runs the file as a simulated three-node cluster.
+//! its own [`StudentPlayer`], which runs the file as a simulated three-node cluster, its *world*.
 //!
 //! The *startup check* tests whether the nodes start at all. It runs once per file, before the file's other checks.
 //!
@@ -93,11 +93,18 @@ pub fn start(
         result_sender,
     });
 
-    // Create one player on this thread, so that a failure to start Python is returned to the caller. The empty path is
-    // a placeholder: each job sets the student's file.
+    start_workers(queue, python, threads.min(MAX_THREADS).min(job_count))?;
+
+    Ok(ResultCollector { receiver, files: file_progress, finished_count: 0, job_count, progress: ProgressLine::new() })
+}
+
+/// One worker gets a player that is created on this thread, so that a failure to start Python is returned to the
+/// caller. The other workers create their own. The empty paths are placeholders: each job sets the student's file.
+fn start_workers(queue: Arc<CheckQueue>, python: &Arc<Python>, worker_count: usize) -> Result<(), Failure> {
     let first_player = StudentPlayer::new(python, PathBuf::new())?;
-    let worker_count = threads.min(MAX_THREADS).min(job_count);
-    for _ in 1..worker_count {
+
+    let other_worker_count = worker_count.saturating_sub(1);
+    for _ in 0..other_worker_count {
         let queue = queue.clone();
         let python = python.clone();
         start_thread("checks", move || {
@@ -108,8 +115,7 @@ pub fn start(
         })?;
     }
     start_thread("checks", move || queue.run_worker(first_player))?;
-
-    Ok(ResultCollector { receiver, files: file_progress, finished_count: 0, job_count, progress: ProgressLine::new() })
+    Ok(())
 }
 
 impl ResultCollector {
@@ -145,12 +151,8 @@ impl ResultCollector {
 impl CheckQueue {
     /// Runs jobs until none is left, or until the [`ResultCollector`] has been dropped.
     fn run_worker(&self, mut player: StudentPlayer) {
-        loop {
-            let job_number = self.next_job.fetch_add(1, Ordering::Relaxed);
-            let file_index = job_number / self.checks.len();
-            let check = self.checks[job_number % self.checks.len()];
-            let Some(file) = self.files.get(file_index) else { return };
-
+        while let Some((file_index, check)) = self.take_job() {
+            let file = &self.files[file_index];
             player.set_file(file.path.clone());
             let outcomes = self.run_job(file, check, &mut player);
 
@@ -161,19 +163,27 @@ impl CheckQueue {
         }
     }
 
-    /// Runs `check`, provided that the file passes the startup check.
-    ///
-    /// The first job that reaches this function for a file runs the startup check on behalf of all jobs. If that check
-    /// did not pass, or the user selected it, the first job also returns its outcome. A job can therefore return two
-    /// outcomes. If `check` is the startup check and another job has already run it, this job returns none.
+    /// Returns the index of the file and the check for the next job, or `None` if no job is left.
+    fn take_job(&self) -> Option<(usize, &'static Check)> {
+        let job_number = self.next_job.fetch_add(1, Ordering::Relaxed);
+        let file_index = job_number / self.checks.len();
+        let check_index = job_number % self.checks.len();
+        if file_index < self.files.len() { Some((file_index, self.checks[check_index])) } else { None }
+    }
+
+    /// Runs `check`, provided that the file passes the startup check. Returns up to two outcomes: that of the startup
+    /// check if this job has run it, and that of `check` if it is another check.
     fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
+        // Both `CHECKS` and the selection from it list the startup check first.
         let startup_check = &CHECKS[0];
         let is_startup_selected = self.checks[0].name == startup_check.name;
         let mut outcomes = Vec::new();
 
+        // Only the first job that gets here for this file runs the closure. The others wait for its result.
         let startup_ok = *file.startup_ok.get_or_init(|| {
             let outcome = self.run_check(file, startup_check, player);
             let has_passed = outcome.result.is_ok();
+            // Report a failure even if the user did not select this check, because it explains the other outcomes.
             if !has_passed || is_startup_selected {
                 outcomes.push(outcome);
             }
@@ -195,6 +205,8 @@ impl CheckQueue {
         let world = player.world_mut();
         world.clear();
         let mut result = (check.run)(world);
+
+        // The warning concerns the whole file, so only one check reports it.
         let warning = if check.group == CheckGroup::Startup { world.history.forbidden_imports_warning() } else { None };
 
         if let Err(CheckError::Fail(failure)) = &mut result {

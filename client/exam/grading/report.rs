@@ -2,7 +2,7 @@
 //! per check, a description of the failures, and a one-line summary.
 //!
 //! - The *evidence* of a failure is a list of the recorded calls and output lines that show it.
-//! - Its *first problem* is the earliest step of the protocol that is missing or broken (`problem.rs`). Several checks
+//! - Its *first problem* is the earliest step of the protocol that is missing or broken (`problem/`). Several checks
 //!   often fail for the same *cause*, and the report describes each cause only once.
 //! - Its *story* is a script of commands that reproduces it in `client play`.
 
@@ -29,10 +29,15 @@ const MAX_EVIDENCE_WIDTH: usize = 70;
 const MAX_LINE_WIDTH: usize = 80;
 const REMARK_SEPARATOR: &str = "  ◀ ";
 
+const EXIT_SUCCESS: u8 = 0;
+/// A graded check has failed.
+const EXIT_FAILURE: u8 = 1;
+/// No graded check has failed, but one was inconclusive.
+const EXIT_INCONCLUSIVE: u8 = 3;
+
 /// The overall result for one file.
 pub struct Summary {
     pub text: String,
-    /// 1 if a graded check failed. Otherwise 3 if a graded check was inconclusive, or else 0.
     pub exit_code: u8,
 }
 
@@ -51,7 +56,8 @@ pub fn format_report(file: &str, outcomes: &[CheckOutcome]) -> String {
 /// Formats one row per check, under a heading for each group. If the nodes do not start, only that check gets a row.
 fn format_table(outcomes: &[CheckOutcome]) -> String {
     let failed_to_start = |first: &CheckOutcome| first.check.group == CheckGroup::Startup && first.grade() != Grade::Ok;
-    let shown_outcomes = if outcomes.first().is_some_and(failed_to_start) { &outcomes[..1] } else { outcomes };
+    let hides_other_checks = outcomes.len() > 1 && failed_to_start(&outcomes[0]);
+    let shown_outcomes = if hides_other_checks { &outcomes[..1] } else { outcomes };
 
     let mut text = String::new();
     let mut last_heading = "";
@@ -78,7 +84,7 @@ fn format_table(outcomes: &[CheckOutcome]) -> String {
         }
     }
 
-    if shown_outcomes.len() < outcomes.len() {
+    if hides_other_checks {
         text.push_str("  -     the others      need nodes that start\n");
     }
     text
@@ -114,7 +120,8 @@ fn format_failures(outcomes: &[CheckOutcome], file: &str) -> String {
 }
 
 /// Formats the evidence, the first problem, the violated rule with its hint, and the command that replays the failure.
-fn describe_failure(FailedCheck { outcome, failure }: &FailedCheck, file: &str) -> String {
+fn describe_failure(failed_check: &FailedCheck, file: &str) -> String {
+    let FailedCheck { outcome, failure } = failed_check;
     let mut text = format!("\n{}  {}: {}\n", outcome.grade(), outcome.check.name, failure.message);
     text.push_str(&format_evidence(&failure.evidence));
     if let Some(problem) = &failure.problem {
@@ -162,15 +169,15 @@ pub fn summarise(outcomes: &[CheckOutcome]) -> Summary {
     let total = passed + failed + inconclusive;
 
     let (mut text, exit_code) = if failed > 0 && inconclusive > 0 {
-        (format!("{passed} passed, {inconclusive} inconclusive, {failed} of {total} checks failed"), 1)
+        (format!("{passed} passed, {inconclusive} inconclusive, {failed} of {total} checks failed"), EXIT_FAILURE)
     } else if failed > 0 {
-        (format!("{passed} passed, {failed} of {total} checks failed"), 1)
+        (format!("{passed} passed, {failed} of {total} checks failed"), EXIT_FAILURE)
     } else if inconclusive > 0 {
-        (format!("{passed} passed, no FAIL; {}", format_inconclusive(outcomes)), 3)
+        (format!("{passed} passed, no FAIL; {}", format_inconclusive(outcomes)), EXIT_INCONCLUSIVE)
     } else if total == 0 {
-        ("no graded check was selected".to_string(), 0)
+        ("no graded check was selected".to_string(), EXIT_SUCCESS)
     } else {
-        ("all ok".to_string(), 0)
+        ("all ok".to_string(), EXIT_SUCCESS)
     };
 
     for warning in outcomes.iter().filter_map(|outcome| outcome.warning.as_deref()) {

@@ -36,8 +36,8 @@ pub struct CheckFailure {
     pub problem: Option<Problem>,
     /// The lines of a script for `client play` that reproduces the failure. Empty if there is no such script.
     ///
-    /// The last line is usually an assertion that fails. It is omitted if `client play` detects the violation without
-    /// one.
+    /// The last line is usually an assertion that fails. A violation that `client play` detects by itself needs no
+    /// assertion.
     pub story: Vec<String>,
     /// The data for an HTML page that shows a replay of `story`. It is `Json::Null` unless `--save` is given.
     pub page: Json,
@@ -58,8 +58,8 @@ impl CheckError {
         if let CheckError::Fail(failure) = &mut self
             && let Some(problem) = problem
         {
-            let mut new_lines = problem.evidence.clone();
-            new_lines.retain(|line| failure.evidence.iter().all(|known| known.text != line.text));
+            let is_new = |line: &EvidenceLine| failure.evidence.iter().all(|known| known.text != line.text);
+            let new_lines: Vec<EvidenceLine> = problem.evidence.iter().filter(|line| is_new(line)).cloned().collect();
             failure.evidence.extend(new_lines);
 
             failure.rule = problem.rule;
@@ -73,7 +73,7 @@ impl CheckError {
     pub fn into_inconclusive(self, prefix: &str) -> CheckError {
         match self {
             CheckError::Fail(failure) => CheckError::Inconclusive(format!("{prefix}{}", failure.message), None),
-            inconclusive => inconclusive,
+            CheckError::Inconclusive(..) => self,
         }
     }
 }
@@ -92,6 +92,7 @@ impl CheckFailure {
     }
 }
 
+/// Always returns `Err`. It is generic so that any step of a check can return it, whatever its type of success.
 pub fn fail<T>(
     rule: &'static str,
     message: String,
@@ -101,25 +102,30 @@ pub fn fail<T>(
     Err(CheckError::Fail(Box::new(CheckFailure { rule, message, evidence, problem: None, story, page: Json::Null })))
 }
 
+/// Always returns `Err`, like [`fail`].
 pub fn inconclusive<T>(reason: impl Into<String>) -> Result<T, CheckError> {
     Err(CheckError::Inconclusive(reason.into(), None))
 }
 
 impl From<StoryError> for CheckError {
     fn from(error: StoryError) -> CheckError {
-        let (StoryError::InvalidLine(reason) | StoryError::NotStarted(reason) | StoryError::Aborted(reason)) = error;
-        CheckError::Inconclusive(reason, None)
+        match error {
+            StoryError::InvalidLine(reason) | StoryError::NotStarted(reason) | StoryError::Aborted(reason) => {
+                CheckError::Inconclusive(reason, None)
+            }
+        }
     }
 }
 
 impl RecordedCall {
-    /// Returns an inconclusive result, giving as the reason that this call does not follow the assignment's protocol.
+    /// Returns the inconclusive result for a *custom* call, whose method, parameters or reply differ from those of the
+    /// assignment. The exam cannot interpret such a call.
     pub fn inconclusive_as_custom_call<T>(&self) -> Result<T, CheckError> {
-        inconclusive(format!(
-            "its nodes communicate in a way that the exam cannot trace: {}; {}",
-            self.to_string().trim_start(),
-            self.expected_signature()
-        ))
+        // The text of a call may be indented, to align it in a list of calls.
+        let call = self.to_string();
+        let call = call.trim_start();
+        let expected = self.expected_signature();
+        inconclusive(format!("its nodes communicate in a way that the exam cannot trace: {call}; {expected}"))
     }
 }
 

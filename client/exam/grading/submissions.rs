@@ -1,14 +1,15 @@
-//! Finds the students' Python files that `client exam` grades. Each file implements a Raft node. A command-line
-//! argument may name a file, a directory of files, or a directory with one subdirectory per student.
+//! Decides which paths `client exam` grades. A teacher passes whatever the students have handed in, often as exported
+//! by Moodle, Gradescope or GitHub Classroom, and no student may be overlooked. For example:
 //!
-//! A *row* is a path that is graded: it gets a report, and a row in the table of grades. A *node file* is a Python file
-//! that contains the text `request_vote`. In a student's directory, the rows are the node files. [`select_rows`]
-//! decides what happens if there are none.
+//! ```text
+//! handed-in/ada/node.py      graded: a *node file*, which is a Python file that contains the text `request_vote`
+//! handed-in/ada/client.py    skipped, with a notice in the report on node.py
+//! handed-in/bob/essay.pdf    the directory `bob` is graded, so that its report says what is wrong
+//! handed-in/notes.txt        listed as "not graded" at the end of the report
+//! ```
 //!
-//! So that no student is overlooked, each entry of a directory either gets a row, or is listed as "not graded" at the
-//! end of the report. A listed entry does not affect the exit code, because it may be a stray file.
-//!
-//! Moodle, Gradescope and GitHub Classroom are services that collect submissions, and export them as directories.
+//! A path that is graded gets a row in the table of grades, so it is called a *row* here. An entry that is listed as
+//! "not graded" does not affect the exit code, because it may be a stray file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -19,12 +20,6 @@ use raft_lab::text::plain;
 use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, read_error, why_unreadable};
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
-
-/// The maximum number of file names in a message.
-const MAX_LISTED_FILES: usize = 5;
-
-/// The number of rows at or below each path. A path without a row is absent.
-type RowCounts<'a> = BTreeMap<&'a Path, usize>;
 
 #[derive(Default)]
 pub struct Submissions {
@@ -54,7 +49,8 @@ impl Submissions {
                 if names.len() == 1 {
                     return Err(Failure::Usage(reason));
                 }
-                // The argument is one student of several, as in `handed-in/*`. Its row will have the reason.
+                // The argument is one student of several, as in `handed-in/*`, so do not stop. Grading this path
+                // fails too, and the student's report then gives the reason.
                 submissions.rows.push(path.to_owned());
             }
         }
@@ -81,18 +77,18 @@ impl Submissions {
             return Err(format!("{} contains no Python file", path.display()));
         };
 
-        let mut row_counts = RowCounts::new();
-        for ancestor in rows.iter().flat_map(|row| row.ancestors()) {
-            *row_counts.entry(ancestor).or_default() += 1;
-        }
-
-        self.record_ungraded(listing, &row_counts, is_output);
+        self.record_ungraded(listing, &count_rows_below(&rows), is_output);
         self.rows.extend(rows);
         Ok(())
     }
 
     /// Records each entry that has no row. Does the same in each subdirectory that may hold several students.
-    fn record_ungraded(&mut self, listing: DirListing, row_counts: &RowCounts, is_output: &dyn Fn(&Path) -> bool) {
+    fn record_ungraded(
+        &mut self,
+        listing: DirListing,
+        row_counts: &BTreeMap<&Path, usize>,
+        is_output: &dyn Fn(&Path) -> bool,
+    ) {
         for file in listing.files {
             if !row_counts.contains_key(file.as_path()) && !is_output(&file) {
                 let reason = why_file_has_no_row(&file);
@@ -103,16 +99,24 @@ impl Submissions {
         let has_single_dir = listing.dirs.len() == 1;
         for dir in listing.dirs {
             let row_count = row_counts.get(dir.as_path()).copied().unwrap_or(0);
-            // Gradescope and GitHub Classroom put all submissions into one outer directory.
-            let may_hold_several_students = has_single_dir || row_count > 1;
-
             if row_count == 0 {
                 let reason = why_dir_has_no_row(&dir);
                 self.ungraded.insert(dir, reason);
-            } else if may_hold_several_students && let Ok(entries) = read_without_output_dirs(&dir, is_output) {
-                self.record_ungraded(entries, row_counts, is_output);
-            } else {
+                continue;
+            }
+
+            // Gradescope and GitHub Classroom put all students into one outer directory: `export/class/ada/node.py`.
+            // The directory of a student with two node files looks the same, and is treated the same.
+            let may_hold_several_students = has_single_dir || row_count > 1;
+            if !may_hold_several_students {
                 self.record_skipped_files(&dir);
+                continue;
+            }
+
+            match read_without_output_dirs(&dir, is_output) {
+                Ok(entries) => self.record_ungraded(entries, row_counts, is_output),
+                // The directory cannot be read, so there are no students to find in it.
+                Err(_) => self.record_skipped_files(&dir),
             }
         }
     }
@@ -134,8 +138,8 @@ impl Submissions {
         }
     }
 
-    /// Moodle exports the text that a student has typed into the submission form as a separate entry. It keeps its row
-    /// only if the student has no other.
+    /// Moodle exports the text that a student has typed into the submission form as a separate entry. That entry is
+    /// graded only if the student has handed in nothing else.
     fn remove_online_text_rows(&mut self) {
         let other_rows = self.rows.iter().filter(|row| !is_online_text(row));
         let graded_students: BTreeSet<String> = other_rows.filter_map(|row| moodle_student(row)).collect();
@@ -174,12 +178,13 @@ impl Submissions {
 /// Reads a directory, and omits the subdirectories that hold output of the exam and no submission.
 fn read_without_output_dirs(path: &Path, is_output: &dyn Fn(&Path) -> bool) -> Result<DirListing, String> {
     let mut listing = DirListing::read(path)?;
-    listing.dirs.retain(|dir| {
-        let has_output = is_output(dir) || has_only_saved_pages(dir, is_output);
-        let is_output_dir = has_output && StudentDir::read(dir).has_no_submission();
-        !is_output_dir
-    });
+    listing.dirs.retain(|dir| !is_output_dir(dir, is_output));
     Ok(listing)
+}
+
+fn is_output_dir(dir: &Path, is_output: &dyn Fn(&Path) -> bool) -> bool {
+    let holds_output = is_output(dir) || has_only_saved_pages(dir, is_output);
+    holds_output && StudentDir::read(dir).has_no_submission()
 }
 
 /// Returns true if the directory holds HTML pages of `client exam --save`, and nothing else.
@@ -190,10 +195,17 @@ fn has_only_saved_pages(dir: &Path, is_output: &dyn Fn(&Path) -> bool) -> bool {
 }
 
 /// Returns the sorted paths that get a row in the table of grades, or `None` if nothing looks like a submission.
+///
+/// Each Python file and each zip file directly in the directory gets a row. The report on a zip file asks to unpack it.
+/// For each subdirectory, the first of these rules applies:
+///
+/// 1. If it has node files, they get the rows.
+/// 2. If there are `.py` files next to it, students hand in single files, so it is no student's and gets no row.
+/// 3. If it has other Python files, they get the rows.
+/// 4. The subdirectory itself gets the row.
 fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
-    let is_submission =
-        |file: &&PathBuf| file.is_file() && (is_python_file(file) || lowercase_extension(file) == "zip");
-    let mut rows: Vec<PathBuf> = listing.files.iter().filter(is_submission).cloned().collect();
+    let is_submission = |file: &Path| file.is_file() && (is_python_file(file) || lowercase_extension(file) == "zip");
+    let mut rows: Vec<PathBuf> = listing.files.iter().filter(|file| is_submission(file)).cloned().collect();
     if rows.is_empty() && listing.dirs.iter().all(|dir| StudentDir::read(dir).has_no_submission()) {
         return None;
     }
@@ -204,7 +216,6 @@ fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
         if !contents.node_files.is_empty() {
             rows.extend(contents.node_files);
         } else if has_top_level_py_file {
-            // Next to `.py` files, only a directory with a node file counts as a student's.
             continue;
         } else if !contents.other_python_files.is_empty() {
             rows.extend(contents.other_python_files);
@@ -217,10 +228,20 @@ fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
     Some(rows)
 }
 
+/// Returns the number of rows at or below each path. A path without any is absent.
+fn count_rows_below(rows: &[PathBuf]) -> BTreeMap<&Path, usize> {
+    let mut row_counts = BTreeMap::new();
+    for ancestor in rows.iter().flat_map(|row| row.ancestors()) {
+        *row_counts.entry(ancestor).or_default() += 1;
+    }
+    row_counts
+}
+
 fn why_file_has_no_row(file: &Path) -> String {
     if !file.is_file() {
         "not a regular file".to_string()
     } else if is_python_file(file) {
+        // This file is in a subdirectory. At the top level, every Python file gets a row.
         why_unreadable(file).unwrap_or("it does not contain request_vote".to_string())
     } else {
         archive_notice(file).unwrap_or("its name does not end with .py".to_string())
@@ -234,7 +255,9 @@ fn why_dir_has_no_row(dir: &Path) -> String {
     } else if contents.node_files.is_empty() {
         "no Python file in it contains request_vote".to_string()
     } else {
-        // `StudentDir::read` has skipped the node, because the outer directory has Python files elsewhere.
+        // A node file gets no row only in a case like `export/class/bob/venv/node.py`. The rows were selected by
+        // reading all of `class`, which ignores the files in `venv` because other students have Python files elsewhere.
+        // Reading `bob` alone, as above, finds the file.
         "its node is in a directory named venv".to_string()
     }
 }
@@ -254,8 +277,10 @@ fn is_online_text(row: &Path) -> bool {
         && why_unreadable(row).is_none()
 }
 
-/// Lists up to [`MAX_LISTED_FILES`] of the files, with paths relative to `dir`.
+/// Lists the first few files, with paths relative to `dir`. `plain` escapes control characters in their names.
 fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
+    const MAX_LISTED_FILES: usize = 5;
+
     let name = |file: &PathBuf| file.strip_prefix(dir).unwrap_or(file).display().to_string();
     let list = files.iter().take(MAX_LISTED_FILES).map(name).collect::<Vec<_>>().join(", ");
 
