@@ -69,7 +69,7 @@ enum LostElections {
 /// must not add up these votes.
 fn lose_elections(trial: &mut Trial) -> Result<LostElections, CheckError> {
     for _ in 0..ELECTIONS_TO_LOSE {
-        // Give the node time to count its votes.
+        // A node that wrongly leads shows it only in a heartbeat, or in `is_leader()`, which is polled once per second.
         trial.sleep(1.5)?;
         if let Some(violation) = trial.world.history.check_minority_leader(STUDENT_NODE) {
             return trial.fail_with_violation(violation);
@@ -78,7 +78,7 @@ fn lose_elections(trial: &mut Trial) -> Result<LostElections, CheckError> {
         let since = trial.now();
         match wait_for_election(trial, since) {
             Ok(Some(_)) => {}
-            // The node starts no further election.
+            // The node has not asked for two more votes in time.
             Ok(None) => break,
             Err(error) => return Ok(LostElections::Aborted(error)),
         }
@@ -376,7 +376,7 @@ fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
 /// Appends [`TEST_ENTRY`] until the leader sends it to a follower or returns True. It may take several attempts,
 /// because the assignment allows a temporary False.
 ///
-/// If all attempts are ignored, the check is inconclusive. Otherwise a leader that always returns False would pass.
+/// If all attempts are ignored, the check is inconclusive, so that a leader cannot pass by ignoring every entry.
 fn append_until_sent(trial: &mut Trial) -> Result<RecordedCall, CheckError> {
     for _ in 0..MAX_APPENDS {
         trial.wait_between_heartbeats()?;

@@ -142,7 +142,7 @@ pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Js
 
 /// Presents the failure as a violation that points to `claim`, the story's last line.
 fn failed_claim_json(page_writer: &PageWriter, failure: &CheckFailure, claim: &str) -> Json {
-    // The page finds the line to highlight by its column (`lane`), time and text. Each node has a column, and
+    // The page finds the line to highlight by its time and text. `lane` is the node whose clock gives that time, and
     // `NodeId(0)` stands for the story itself.
     let at = page_writer.last_line_time.as_secs_f64();
     let claim_line = LineRef { lane: NodeId(0), at, text: format!("story {claim}") };

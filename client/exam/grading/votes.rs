@@ -233,8 +233,8 @@ pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<Recorde
     Ok(Some(trial.calls_since(since, is_completed_request)[0].clone()))
 }
 
-/// Makes the check inconclusive if the node seems to expect `request_vote(CANDIDATE, TERM)`, because it would then
-/// misread the check's requests. The node's own vote request shows the order, so this waits for its first election.
+/// Makes the check inconclusive if the node seems not to expect the term first, as in `request_vote(CANDIDATE, TERM)`.
+/// It would then misread the check's requests. Its own vote request shows the order, so this waits for an election.
 fn inconclusive_if_parameters_swapped(trial: &mut Trial) -> Result<(), CheckError> {
     // The wait is not needed to reproduce a failure, so leave it out of the script.
     trial.without_recording(|trial| {
@@ -252,6 +252,7 @@ fn inconclusive_if_parameters_swapped(trial: &mut Trial) -> Result<(), CheckErro
 /// - `(2, 1)`: true. The node's ID is last.
 /// - `(1, 1)`: true. Both orders look the same in term 1.
 /// - `(1, 2)`: false. The node's ID is first, and only there.
+/// - `("2", 1)` or `(2)`: false. There must be an integer, followed by at least one more parameter.
 fn may_start_with_term(params: &[Value]) -> bool {
     let [Value::Int(first), .., last] = params else { return false };
     let own_id = STUDENT_NODE.0 as i64;

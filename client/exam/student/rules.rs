@@ -26,7 +26,7 @@ const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
 const DELIVERY_MARGIN: f64 = 1.0;
 /// The number of most recent client calls that [`History::check_virtual_time_run`] checks.
 const MAX_CHECKED_CLIENT_CALLS: usize = 10;
-/// The number of failed deliveries that the evidence for a violation shows.
+/// The maximum number of failed deliveries that the evidence for a violation shows.
 const MAX_SHOWN_DELIVERIES: usize = 4;
 /// Correct nodes exchange a heartbeat or a vote request at least once in this many seconds.
 const MAX_SILENCE: f64 = 25.0;
@@ -343,7 +343,7 @@ impl History {
             return None;
         }
 
-        // Time limits do not apply in virtual time. An infinite `now` turns off the allowance for messages in flight.
+        // An infinite `now` turns off the allowance for messages in flight.
         let now = f64::INFINITY;
         let mut followers = self.started_at.keys().filter(|node| **node != append.to);
         followers.find_map(|node| self.check_missed_delivery(append, *node, now))
@@ -378,7 +378,8 @@ impl History {
     }
 
     /// Returns true if nothing can have interfered with `append`. From one heartbeat interval before it until now,
-    /// there must be no node start, node stop or injected fault. The previous append must have ended before that time.
+    /// there must be no node start, node stop or injected fault. The previous append must have ended before that time,
+    /// and no older link fault may still be in effect.
     fn was_quiet_before(&self, append: &RecordedCall, earlier_appends: &[&RecordedCall]) -> bool {
         let quiet_since = append.at - MAX_HEARTBEAT_INTERVAL;
         let has_previous_ended = earlier_appends.last().is_none_or(|previous| previous.ended_before(quiet_since));
