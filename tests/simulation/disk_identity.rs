@@ -37,14 +37,15 @@ impl SimDisk {
     }
 
     /// Returns true if this node has registered each of `disks` exactly as the disk's own node claims, and no Readmit
-    /// entry is about to change that. The simulator waits for this before it destroys a disk.
+    /// entry is about to change that. It is one of the conditions of `are_ready_for_disk_loss`.
     pub fn agrees_on_registrations(&self, disks: &[SimDisk]) -> bool {
         let agrees_with = |disk: &SimDisk| self.registration_of(disk.node) == Some(disk.claimed_registration());
         !self.has_uncommitted_readmit() && disks.iter().all(agrees_with)
     }
 
     /// Returns true if this node trusts each of `disks`, and no Readmit entry is about to change that. The liveness
-    /// check waits for this. It ignores `since`, because a readmitted node may not have applied its readmission yet.
+    /// check expects progress from part of the cluster only if this holds. It ignores `since`, because a readmitted
+    /// node may not have applied its readmission yet.
     pub fn trusts_disk_ids(&self, disks: &[SimDisk]) -> bool {
         if self.has_uncommitted_readmit() {
             return false;

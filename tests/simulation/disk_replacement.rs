@@ -63,7 +63,7 @@ impl World {
         }
 
         // If only this node has lost its disk, wiping the replacement loses nothing more. A node with a foreign disk is
-        // untrusted too, but it has lost nothing yet: it would get its spare disk back.
+        // untrusted too, but its trusted disk may still exist, as its spare disk.
         let has_already_lost_disk = self.is_only_untrusted_node(node) && !self.disks[node].is_foreign;
         if has_already_lost_disk || self.is_cluster_ready_for_disk_loss() {
             self.wipe_disk(node);
@@ -95,8 +95,8 @@ impl World {
         self.are_ready_for_disk_loss(&all_nodes)
     }
 
-    /// Returns true if the given nodes are ready for the loss of any one disk of the cluster. These are the conditions
-    /// that `client/docs/data.md` gives to operators:
+    /// Returns true if the given nodes are ready for the loss of any one disk of the cluster. The conditions follow
+    /// the advice in `client/docs/data.md`:
     /// - Each of the nodes has registered all current disks.
     /// - None of them has lost a committed entry.
     /// - No readmission is under way.

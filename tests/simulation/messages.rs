@@ -107,7 +107,6 @@ impl World {
         let entry_count = self.rng.below(last_index.min(4) + 1);
         let prev_index = last_index - entry_count;
 
-        // Take the entries from the sender's disk, because the log in its memory may be ahead of the simulated time.
         let disk = &self.disks[from];
         let new_prev = if prev_index == 0 { EntryId::ZERO } else { disk.durable_or_pending_entry(prev_index)?.id };
         let mut new_entries = Vec::new();
