@@ -8,8 +8,8 @@
 //! goal 6 see t1 LEADER HEARTBEAT sent
 //! ```
 //!
-//! Each line is one *step*, and the steps must be completed in order. Only the text after `see` matters here. It is a
-//! *claim*: a pattern for a line that a node must print.
+//! Each line is one *step*, and the steps must be completed in order. The number counts the moves of the shortest
+//! solution, and is not used here. The text after `see` is a *claim*: a pattern for a line that a node must print.
 
 use super::hashing::Permutation;
 use crate::event::Event;

@@ -38,7 +38,7 @@ impl Raft {
 
         match &self.state {
             State::Follower { leader } => hasher.add(tagged(1, permutation.encode_optional_node(*leader))),
-            // These two can share a tag: the search turns pre-vote off, so there are no pre-candidates.
+            // These two can share a tag: a searched story must turn pre-vote off, so there are no pre-candidates.
             State::PreCandidate(tally) | State::Candidate(tally) => {
                 hasher.add(tagged(2, encode_votes(tally, permutation)));
             }
@@ -76,8 +76,8 @@ impl Raft {
     /// delayed, or is new and proves that the peer has lost the entry.
     ///
     /// In the search, only this comparison and the replies to reads depend on rounds, so their numbers do not matter.
-    /// If the peer acknowledged in round 3, rounds 4 and 5 are both new. Its next acknowledgement records the leader's
-    /// current round, which is at least 5, so both become old together.
+    /// If the peer acknowledged in round 3, rounds 4 and 5 are both new. When it next acknowledges a new entry, the
+    /// leader records its current round, which is at least 5, so both become old together.
     pub(crate) fn is_new_round(&self, term: Term, peer: NodeId, round: u64) -> bool {
         match &self.state {
             State::Leader(leader) if self.current_term == term => round > leader.progress[&peer].acknowledged_round,
@@ -106,7 +106,7 @@ fn hash_progress(leader: &Leader, permutation: &Permutation) -> u64 {
         hasher.add((peer << 32) | (progress.next_index << 16) | progress.match_index);
 
         // `acknowledged_index` equals `match_index`, except while the leader checks whether the peer has lost entries.
-        // `commit_sent` is the highest commit index that the peer has been sent.
+        // `commit_sent` is the highest commit index that the peer has been sent. It is reset when probing starts.
         let is_current_round_new = u64::from(leader.round > progress.acknowledged_round);
         hasher.add((progress.acknowledged_index << 40) | (is_current_round_new << 20) | progress.commit_sent);
 
