@@ -128,7 +128,7 @@ impl Model {
         id
     }
 
-    /// Takes the place of a real sync.
+    /// Takes the place of a real sync. `fsync` and `fdatasync` have the same effect here.
     fn sync(&mut self, file: &File) -> io::Result<()> {
         let metadata = file.metadata().unwrap();
         // This comes before the lookup, because it adds `file` to `self.inodes` if the file is new.

@@ -2,7 +2,7 @@
 //! scan the files as text. Each failure names the file and the fix.
 //!
 //! - `repository.rs`: a tidy root directory, no dependencies, short files, and a name for every thread.
-//! - `determinism.rs`: no I/O, time or randomness in the modules that the simulation runs.
+//! - `determinism.rs`: the core modules have no I/O, clock or randomness of their own, so a simulation is repeatable.
 //! - `imports.rs`: which module may import which.
 //! - `references.rs`: no reference to a file, function or heading that does not exist.
 //! - `shell_commands.rs`: the commands in the manual and in messages work in every user's shell.

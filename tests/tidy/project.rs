@@ -26,7 +26,8 @@ pub fn read_files(locations: &[&str], suffixes: &[&str]) -> BTreeMap<String, Str
     texts
 }
 
-/// Lists a directory recursively, or returns `path` itself if it is not a directory. Skips hidden files.
+/// Lists a directory recursively, or returns `path` itself if it is not a directory. Skips hidden files, such as the
+/// `._NAME` files of macOS.
 fn files_under(path: &str) -> Vec<String> {
     let full_path = root().join(path);
     if !full_path.is_dir() {

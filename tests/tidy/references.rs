@@ -7,8 +7,8 @@ use crate::fail_if_any;
 use crate::project::{read, read_files, root};
 use crate::rust_source::text_before;
 
-/// Each name of a Rust file must belong to an existing file, whether it appears in a page or in a comment of Rust or
-/// JavaScript code.
+/// Each name of a Rust file must belong to an existing file, whether it appears in a page or in a line of Rust or
+/// JavaScript code that starts with `//`.
 #[test]
 fn files_mentioned_in_comments_exist() {
     let sources = read_files(&["README.md", "src", "client", "tests"], &[".rs", ".md", ".js"]);

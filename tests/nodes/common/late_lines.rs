@@ -66,7 +66,8 @@ impl TestCluster {
 
     /// Asks the node for the last line that it has logged. It may not have printed that line yet.
     fn newest_line(&self, node: usize) -> Option<String> {
-        // This request only serves to wait. Once the node answers, it has logged everything that it did before.
+        // This request only serves to wait. The raft loop answers it between two steps, so it has then logged the lines
+        // of all earlier steps.
         self.status(node)?;
 
         // `watch` requests the log lines. The option `past` includes the recent ones, and `marks` adds their marks.
