@@ -111,7 +111,7 @@ fn run_command(command: ConsoleCommand, nodes: &StudentNodes, quit_sender: &Sync
     }
 }
 
-/// Prints a message for the user. If standard output is redirected, the message also appears on the terminal.
+/// Prints a message that the user must see. If only standard error is a terminal, the message appears there too.
 fn print_message(text: &str) -> Result<(), Failure> {
     repeat_on_terminal(text);
     print(text)

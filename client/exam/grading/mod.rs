@@ -88,8 +88,8 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     combine_exit_codes(&exit_codes)
 }
 
-/// Writes each file's report, pages and row of the table as soon as its checks are done, and then an overview of all
-/// files. Returns one exit code per file.
+/// Writes each file's report, pages and row of the table in the order of the files, and then an overview if there
+/// are several. Returns one exit code per file.
 fn report_results(
     submissions: &Submissions,
     checks: &[&Check],

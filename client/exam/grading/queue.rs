@@ -172,7 +172,7 @@ impl CheckQueue {
     }
 
     /// Runs `check`, provided that the file passes the startup check. Returns up to two outcomes: that of the startup
-    /// check if this job has run it, and that of `check` if it is another check.
+    /// check if this job has run it and it was selected or did not pass, and that of `check` if it is another check.
     fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
         // Both `CHECKS` and the selection from it list the startup check first.
         let startup_check = &CHECKS[0];

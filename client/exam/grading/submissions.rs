@@ -49,8 +49,8 @@ impl Submissions {
                 if names.len() == 1 {
                     return Err(Failure::Usage(reason));
                 }
-                // The argument is one student of several, as in `handed-in/*`, so do not stop. Grading this path
-                // fails too, and the student's report then gives the reason.
+                // The argument is one student of several, as in `handed-in/*`, so do not stop. This path does not
+                // pass the startup check, and the student's report then gives the reason.
                 submissions.rows.push(path.to_owned());
             }
         }
@@ -138,8 +138,8 @@ impl Submissions {
         }
     }
 
-    /// Moodle exports the text that a student has typed into the submission form as a separate entry. That entry is
-    /// graded only if the student has handed in nothing else.
+    /// Moodle exports the text that a student has typed into the submission form as a separate entry. Unless a Python
+    /// file or an archive is attached to it, it keeps its row only if the student has no other.
     fn remove_online_text_rows(&mut self) {
         let other_rows = self.rows.iter().filter(|row| !is_online_text(row));
         let graded_students: BTreeSet<String> = other_rows.filter_map(|row| moodle_student(row)).collect();

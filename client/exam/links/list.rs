@@ -42,7 +42,7 @@ struct ParsedLine {
 /// Returns one submission for each link, and one for each name without a link.
 pub fn find_submissions(text: &str) -> Vec<Submission> {
     let lines = join_wrapped_stories(&mail::restore_lines(text));
-    // Lines that are wrapped with a final `=` show that a mail program has encoded the text, including the names.
+    // Lines that are wrapped with a final `=` suggest that a mail program has encoded the text, including the names.
     let is_mail_encoded = mail::has_soft_breaks(text);
 
     let mut student_lines = &lines[..];
@@ -140,8 +140,8 @@ fn extract_name(text: &str) -> String {
     // A spreadsheet may write a link as the formula `=HYPERLINK("…")`.
     let name = remove_tags(text).replace("HYPERLINK", "");
 
-    // Quotes and brackets are removed everywhere. Other punctuation may be part of a name, as in `Anne-Marie`, so it is
-    // removed only at the ends.
+    // Double quotes and square brackets become spaces everywhere. Other punctuation may be part of a name, as in
+    // `Anne-Marie`, so it is removed only at the ends.
     let name = name.replace(|c: char| c.is_control() || ['"', '[', ']'].contains(&c), " ");
     name.trim_matches(|c| DELIMITERS.contains(&c) || ['+', '-', '@', '_', '&'].contains(&c)).to_string()
 }

@@ -234,7 +234,7 @@ pub fn decode_name(name: &str, allow_latin1: bool) -> String {
         return name.to_string();
     }
 
-    // `id=41` would decode to `idA`. No mail program escapes an `A`, so this is plain text.
+    // A name needs encoding only if it is not ASCII. So `id=41`, which would decode to `idA`, stays as it is.
     let bytes = decode_escaped_bytes(name.as_bytes(), b'=');
     if bytes.is_ascii() {
         return name.to_string();

@@ -38,7 +38,7 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
         return None;
     }
 
-    // Only a leader sends heartbeats, so this node has won an election.
+    // Only a leader sends heartbeats, so this node acts as one.
     if let Some(heartbeat) = run.history.peer_calls(run.since..).find(|call| call.implies_leadership()) {
         return heartbeat_without_leadership(run, heartbeat);
     }
@@ -99,7 +99,7 @@ fn may_refuse(run: &Run, request: &RecordedCall) -> bool {
 
 /// Detects that vote requests have stopped, or have never started.
 fn missing_vote_request(run: &Run) -> Option<Problem> {
-    // By default, a check waits 30 s for a leader. The second half of that wait is longer than any election timeout
+    // A check waits at least 30 s for a leader. The second half of that wait is longer than any election timeout
     // of the assignment (6 to 10 s), so a working timer fires in it.
     let midpoint = f64::midpoint(run.since, run.now);
     let last_request = run.history.peer_calls(0.0..).filter(|call| call.is_vote_request()).last();

@@ -24,7 +24,7 @@ pub const RULE_STABLE_LEADER: &str = "The leader stays the leader while it is ru
 
 pub fn find_problem(run: &Run) -> Option<Problem> {
     // A leader that hangs in `leader_receive_log()` may stop its heartbeats too, but that is only a consequence.
-    // So ignore what happened after that call began.
+    // So the two loops below ignore what happened after that call began.
     let pending_append = run.recent_client_calls().find(|call| call.ended_at.is_none());
     let checked_until = pending_append.map_or(run.now, |call| call.at);
 

@@ -62,8 +62,8 @@ fn describe_wrong_address(run: &Run) -> Option<String> {
     Some(format!("{} calls only itself", call_to_itself.to))
 }
 
-/// Attributes the problem to `node`. If that node has printed an exception, adds it to the text and the evidence, and
-/// replaces the problem's rule by the rule for that exception.
+/// Attributes the problem to `node`. If [`most_serious_exception`] finds an exception, adds it to the text and the
+/// evidence, and replaces the problem's rule by the rule for that exception.
 pub fn with_exception(run: &Run, node: Option<NodeId>, mut problem: Problem) -> Problem {
     problem.node = node;
     let Some(recorded) = most_serious_exception(run, node) else { return problem };
@@ -76,7 +76,7 @@ pub fn with_exception(run: &Run, node: Option<NodeId>, mut problem: Problem) -> 
     problem
 }
 
-/// Considers only the exceptions that a node has printed since its last start.
+/// Considers only the exceptions that a node has printed since its last start. Ignores caught network errors.
 fn most_serious_exception<'a>(run: &Run<'a>, node: Option<NodeId>) -> Option<&'a RecordedException> {
     let exceptions = run.history.exceptions.iter().filter(|recorded| match node {
         // This node may have stopped since, because the exception may be the reason why it has exited.
