@@ -1,7 +1,7 @@
 //! Waits for a condition by polling.
 //!
 //! A wait consists of two functions: `observe` reads the current state, and `is_done` checks it. They are separate so
-//! that a timeout can report the last state.
+//! that a timeout can report the last state. The idea is from the test libraries Awaitility and Gomega.
 
 use std::fmt::Debug;
 use std::thread;
