@@ -1,15 +1,12 @@
-//! Tracks the trusted disks, the votes cast with each disk, and the contents of removed disks. The checker uses this
-//! information to count votes and copies of entries. This module also checks snapshots against the committed log.
+//! Counts votes and copies of entries for the checker, in a cluster whose nodes may lose their disks.
 //!
-//! A node's first disk is trusted from the start. A replacement disk is registered by a log entry that *readmits* the
-//! node. The replacement is trusted once that entry is committed.
+//! A node that loses its disk forgets its votes and entries. So the checker counts disks instead of nodes, and only
+//! the *trusted* ones. A node's first disk is trusted from the start. A replacement becomes trusted when the cluster
+//! commits a log entry that *readmits* the node with that disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::store::Store;
-use crate::store::snapshot;
-use crate::types::sum::chain_entry;
-use crate::types::{DiskId, Entry, Index, NodeId, Persistent, SnapshotMeta, Term};
+use crate::types::{DiskId, Entry, NodeId, Persistent, Term};
 
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;
@@ -20,20 +17,26 @@ const FROM_THE_START: Term = 0;
 
 #[derive(Default)]
 pub struct DiskTracker {
-    /// Every disk that was ever trusted, with the term of its first readmission, or [`FROM_THE_START`]. A vote cast
-    /// with the disk counts only in a later term.
+    /// Every disk that was ever trusted, with the term of its first readmission, or [`FROM_THE_START`].
     admitted_in_term: BTreeMap<DiskId, Term>,
     /// The trusted disk of each node, according to the committed log.
     trusted_disks: BTreeMap<NodeId, DiskId>,
     /// The contents of removed disks. An entry on a removed disk still counts towards a majority, because the leader
     /// may have counted it before the removal.
     ///
-    /// This is safe. The node cannot vote until it is readmitted, so every election winner needs the vote of another
-    /// node that has the entry. The readmission is committed without the node, which puts all earlier entries on a
-    /// majority of the other disks.
+    /// This is safe. Suppose that A and B have an entry, C does not, and B loses its disk. B cannot vote until it is
+    /// readmitted, so a new leader needs the votes of both A and C. A votes only for a log that is as up-to-date as its
+    /// own. The readmission is committed without B, which puts all earlier entries on both A and C.
     removed_disks: BTreeMap<DiskId, Persistent>,
-    /// The votes of each term: the candidate, by voter and voter's disk. Includes a candidate's vote for itself.
-    votes: BTreeMap<Term, BTreeMap<(NodeId, DiskId), NodeId>>,
+    /// The votes of each term: the candidate of each voter. Includes a candidate's vote for itself.
+    votes: BTreeMap<Term, BTreeMap<Voter, NodeId>>,
+}
+
+/// A node with a new disk is a new voter, because it does not remember its earlier votes.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Voter {
+    node: NodeId,
+    disk: DiskId,
 }
 
 impl DiskTracker {
@@ -62,10 +65,12 @@ impl DiskTracker {
 
     /// Returns true if the disk was inserted or removed after the start of the run.
     pub fn was_inserted_or_removed(&self, disk: DiskId) -> bool {
-        self.admitted_in_term.get(&disk) != Some(&FROM_THE_START) || self.removed_disks.contains_key(&disk)
+        let is_initial_disk = self.admitted_in_term.get(&disk) == Some(&FROM_THE_START);
+        !is_initial_disk || self.removed_disks.contains_key(&disk)
     }
 
-    /// Returns true if a vote from this disk counts in `term`.
+    /// Returns true if a vote from this disk counts in `term`. A node that was readmitted in term 5 may vote only from
+    /// term 6 on, because it may already have voted in term 5 with the disk that it lost.
     pub fn is_vote_valid(&self, disk: DiskId, term: Term) -> bool {
         self.admitted_in_term.get(&disk).is_some_and(|admission_term| *admission_term < term)
     }
@@ -73,7 +78,7 @@ impl DiskTracker {
     /// Records a vote, and checks that the node has not voted for another candidate with this disk in this term.
     pub fn check_and_record_vote(&mut self, node: NodeId, disk: DiskId, term: Term, candidate: NodeId) -> CheckResult {
         let term_votes = self.votes.entry(term).or_default();
-        let first_vote = *term_votes.entry((node, disk)).or_insert(candidate);
+        let first_vote = *term_votes.entry(Voter { node, disk }).or_insert(candidate);
         if first_vote != candidate {
             return fail("one vote", format!("{node} votes for {first_vote} and for {candidate} in t{term}"));
         }
@@ -86,9 +91,9 @@ impl DiskTracker {
 
         // A node that has voted with two disks counts once.
         let mut voters = BTreeSet::new();
-        for (&(voter, disk), &voted_for) in term_votes {
-            if voted_for == candidate && voter != candidate && self.is_vote_valid(disk, term) {
-                voters.insert(voter);
+        for (voter, &voted_for) in term_votes {
+            if voted_for == candidate && voter.node != candidate && self.is_vote_valid(voter.disk, term) {
+                voters.insert(voter.node);
             }
         }
         voters.len()
@@ -108,54 +113,5 @@ impl DiskTracker {
             }
         }
         count
-    }
-}
-
-/// Checks that each snapshot equals the state after a prefix of the committed log.
-#[derive(Default)]
-pub struct SnapshotChecker {
-    /// The correct snapshot for each last index that was checked so far.
-    expected: BTreeMap<Index, SnapshotMeta>,
-    /// A cache of the state after the most recently replayed prefix of the log.
-    store: Store,
-    /// The log's checksum up to the last entry that `store` has applied.
-    checksum: u32,
-}
-
-impl SnapshotChecker {
-    pub fn check(&mut self, node: NodeId, meta: SnapshotMeta, committed_log: &[Entry]) -> CheckResult {
-        let index = meta.last.index;
-        let is_committed = committed_log.get(index as usize - 1).is_some_and(|entry| entry.id == meta.last);
-        if !is_committed {
-            return fail("snapshots", format!("{node} has a snapshot through {}, which is not committed", meta.last));
-        }
-
-        if !self.expected.contains_key(&index) {
-            self.replay_up_to(index, committed_log);
-            let expected = match snapshot::write(&self.store, meta.last, self.checksum, &mut std::io::sink()) {
-                Ok(expected) => expected,
-                Err(error) => return fail("snapshots", format!("cannot encode the expected snapshot: {error}")),
-            };
-            self.expected.insert(index, expected);
-        }
-
-        let expected = self.expected[&index];
-        if expected != meta {
-            return fail("snapshots", format!("{node} has {meta:?}, but the committed log gives {expected:?}"));
-        }
-        Ok(())
-    }
-
-    /// Brings `store` and `checksum` to their state at `index`. Starts over if they are already past it.
-    fn replay_up_to(&mut self, index: Index, committed_log: &[Entry]) {
-        if self.store.last_applied() > index {
-            self.store = Store::new();
-            self.checksum = 0;
-        }
-
-        for entry in &committed_log[self.store.last_applied() as usize..index as usize] {
-            self.store.apply(entry);
-            self.checksum = chain_entry(self.checksum, entry);
-        }
     }
 }
