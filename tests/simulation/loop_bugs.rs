@@ -10,88 +10,125 @@ use super::io::{Operation, SimIo};
 use crate::disk::DiskError;
 use crate::node::inbox::Incoming;
 use crate::node::raft_loop::RaftLoop;
-use crate::node::raft_loop::replica::Replica;
+use crate::raft::Raft;
+use crate::raft::ready::Input;
 use crate::types::message::Body;
-use crate::types::{Record, Role};
+use crate::types::{Index, Record, Role};
 
-/// Runs one iteration of the loop with `bug` injected. Bugs that corrupt Raft's state are delegated to `planted.rs`.
+/// Runs one iteration of the loop with `bug` injected.
 pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskError> {
-    let Replica { raft, io, store, .. } = &mut process.replica;
-    let inputs = io.inbox.iter().filter_map(|item| match item {
-        Incoming::Input(input) => Some(input),
-        _ => None,
-    });
-    let before = raft.corrupt_before_iteration(bug, inputs.collect());
-    let old_store = if bug == Mutant::InstallNotLoaded { Some(store.clone()) } else { None };
+    // The two `corrupt_` methods inject the bugs that change the fields of `Raft` (`planted.rs`).
+    let replica = &mut process.replica;
+    let old_raft_state = replica.raft.corrupt_before_iteration(bug, &raft_inputs(&replica.io));
+    let store_to_restore = if bug == Mutant::InstallNotLoaded { Some(replica.store.clone()) } else { None };
 
     let result = process.run_once();
 
-    let Replica { raft, io, store, .. } = &mut process.replica;
-    raft.corrupt_after_iteration(bug, before);
+    let replica = &mut process.replica;
+    replica.raft.corrupt_after_iteration(bug, old_raft_state);
 
-    let mut operations = Vec::from(std::mem::take(&mut io.operations));
+    let operations = replica.io.operations.make_contiguous();
     for step in operations.split_mut(|operation| matches!(operation, Operation::EndOfStep)) {
-        reorder_operations(bug, step);
-        skip_operations(bug, step, raft.role());
+        edit_step(bug, step, &replica.raft);
     }
 
-    for operation in &mut operations {
-        match (bug, operation) {
-            (Mutant::AckOwnLastIndex, Operation::Send { message, .. }) => {
-                if let Body::Matched { index, .. } = &mut message.body {
-                    *index = raft.log().last().index;
-                }
-            }
-            // For this bug, `skip_operations` removes the leader's sync. Perform it late instead, when the next sync
-            // starts. `SetSyncStatus` marks the start of a sync.
-            (Mutant::UnsyncedSelfAck, operation @ Operation::SetSyncStatus(_)) => *operation = Operation::Sync,
-            (Mutant::RotationDropsEntries, Operation::Rotate { opening_records }) => {
-                opening_records.retain(|record| !matches!(record, Record::Entry(_)));
-            }
-            // This write installs a snapshot. Put the old state machine back, as if the snapshot had not been loaded.
-            (Mutant::InstallNotLoaded, Operation::Write { snapshot: Some(_), .. }) => {
-                *store = old_store.clone().unwrap_or_default();
-            }
-            _ => {}
-        }
+    // Put the old state machine back, as if the installed snapshot had not been loaded.
+    if let Some(old_store) = store_to_restore
+        && operations.iter().any(installs_snapshot)
+    {
+        replica.store = old_store;
     }
-
-    io.operations = operations.into();
     result
 }
 
-/// Moves the operations that `bug` performs too early to the front of the step, before the sync.
-fn reorder_operations(bug: Mutant, step: &mut [Operation]) {
-    let is_early = |operation: &Operation| match bug {
-        Mutant::SpeaksBeforeSync => matches!(operation, Operation::Send { .. }),
-        Mutant::CommittedBeforeSync => matches!(operation, Operation::SaveCommit(_)),
-        _ => false,
-    };
-    // `false` sorts first. The sort is stable, so the other operations keep their order.
-    step.sort_by_key(|operation| !is_early(operation));
+fn raft_inputs(io: &SimIo) -> Vec<&Input> {
+    let mut inputs = Vec::new();
+    for item in &io.inbox {
+        if let Incoming::Input(input) = item {
+            inputs.push(input);
+        }
+    }
+    inputs
 }
 
-/// Disables the operations of the step that `bug` leaves out.
-fn skip_operations(bug: Mutant, step: &mut [Operation], role: Role) {
-    let writes_vote = has_write_of_only(step, |record| matches!(record, Record::Vote { .. }));
-    let writes_entries = has_write_of_only(step, |record| matches!(record, Record::Entry(_)));
+fn installs_snapshot(operation: &Operation) -> bool {
+    matches!(operation, Operation::Write { snapshot: Some(_), .. })
+}
 
+fn edit_step(bug: Mutant, step: &mut [Operation], raft: &Raft) {
+    use Operation::{SaveCommit, Send, Sync, Write};
+    let is_vote = |record: &Record| matches!(record, Record::Vote { .. });
+
+    match bug {
+        // These perform an operation before the sync that it must wait for.
+        Mutant::SpeaksBeforeSync => move_to_front(step, |operation| matches!(operation, Send { .. })),
+        Mutant::CommittedBeforeSync => move_to_front(step, |operation| matches!(operation, SaveCommit(_))),
+
+        // These do not write a vote, do not sync it, and do not save the last committed entry.
+        Mutant::VoteNotWritten if writes_only(step, is_vote) => {
+            skip(step, |operation| matches!(operation, Write { .. }));
+        }
+        Mutant::DoubleVoteRestart if writes_only(step, is_vote) => skip(step, |operation| matches!(operation, Sync)),
+        Mutant::CommittedNotWritten => skip(step, |operation| matches!(operation, SaveCommit(_))),
+
+        Mutant::UnsyncedSelfAck => delay_leader_sync(step, raft.role()),
+        Mutant::AckOwnLastIndex => replace_acked_index(step, raft.log().last().index),
+        Mutant::RotationDropsEntries => drop_entries_from_new_file(step),
+        _ => {}
+    }
+}
+
+/// Returns true if the step has a write whose records all satisfy `is_kind`.
+fn writes_only(step: &[Operation], is_kind: fn(&Record) -> bool) -> bool {
+    step.iter().any(|operation| matches!(operation, Operation::Write { records, .. } if records.iter().all(is_kind)))
+}
+
+fn move_to_front(step: &mut [Operation], is_selected: fn(&Operation) -> bool) {
+    // The sort is stable, so each of the two groups keeps its order.
+    step.sort_by_key(|operation| if is_selected(operation) { 0 } else { 1 });
+}
+
+fn skip(step: &mut [Operation], is_selected: fn(&Operation) -> bool) {
     for operation in step {
-        let is_skipped = match (bug, &operation) {
-            (Mutant::VoteNotWritten, Operation::Write { .. }) => writes_vote,
-            (Mutant::DoubleVoteRestart, Operation::Sync) => writes_vote,
-            (Mutant::UnsyncedSelfAck, Operation::Sync) => role == Role::Leader && writes_entries,
-            (Mutant::CommittedNotWritten, Operation::SaveCommit(_)) => true,
-            _ => false,
-        };
-        if is_skipped {
+        if is_selected(operation) {
             // A wait of zero is a no-op.
             *operation = Operation::Wait(0);
         }
     }
 }
 
-/// Returns true if the step has a write whose records all satisfy `is_kind`.
-fn has_write_of_only(step: &[Operation], is_kind: fn(&Record) -> bool) -> bool {
-    step.iter().any(|operation| matches!(operation, Operation::Write { records, .. } if records.iter().all(is_kind)))
+/// Leaves a leader's new entries unsynced until its next write, although the leader counts them as synced.
+///
+/// A write consists of `SetSyncStatus`, `Write`, `Wait` and `Sync`. For the leader's entries, this drops the `Sync`.
+/// It also turns each `SetSyncStatus` into a `Sync`, which makes up for the dropped one. That happens in every role,
+/// because the node may no longer be the leader at its next write.
+fn delay_leader_sync(step: &mut [Operation], role: Role) {
+    if role == Role::Leader && writes_only(step, |record| matches!(record, Record::Entry(_))) {
+        skip(step, |operation| matches!(operation, Operation::Sync));
+    }
+
+    for operation in step {
+        if matches!(operation, Operation::SetSyncStatus(_)) {
+            *operation = Operation::Sync;
+        }
+    }
+}
+
+/// Puts `wrong_index` into each successful reply to an AppendEntries, which is called `Matched`.
+fn replace_acked_index(step: &mut [Operation], wrong_index: Index) {
+    for operation in step {
+        let Operation::Send { message, .. } = operation else { continue };
+        if let Body::Matched { index, .. } = &mut message.body {
+            *index = wrong_index;
+        }
+    }
+}
+
+/// `Rotate` continues the log in a new file. Removes the entries from the records that this file starts with.
+fn drop_entries_from_new_file(step: &mut [Operation]) {
+    for operation in step {
+        if let Operation::Rotate { opening_records } = operation {
+            opening_records.retain(|record| !matches!(record, Record::Entry(_)));
+        }
+    }
 }
