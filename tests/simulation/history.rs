@@ -1,12 +1,14 @@
 //! A linearizability checker (Herlihy & Wing 1990) for the history of one key, whose value is a list of strings.
 //!
-//! The input is only the clients' requests and replies with their times; the checker uses no terms, indexes or logs. It
-//! searches for a valid sequential order of the operations (Wing & Gong 1993). Each step of the search *places* one
-//! more operation at the end of the order. Visited states are memoised (Lowe 2017). The search is fast enough only for
-//! short histories.
+//! The input is only the clients' requests and replies with their times; the checker uses no terms, indexes or logs.
+//! The history is linearizable if its operations can be put in an order such that:
 //!
-//! An order is valid if each read returns the result of the writes before it, and if an operation that returned before
-//! another was invoked comes first. Operations are referred to by their index in the history.
+//! - Each read returns the result of the writes before it.
+//! - If an operation returned before another was invoked, it comes first.
+//!
+//! The checker searches for such an order by backtracking (Wing & Gong 1993). Each step *places* one more operation at
+//! the end of the order. Visited states are remembered (Lowe 2017), but the search is still fast enough only for short
+//! histories. Operations are referred to by their index in the history.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -64,37 +66,6 @@ pub fn check(history: &[Operation]) -> Verdict {
     }
 }
 
-/// Returns a sort key that estimates when `operation` took effect. The estimate affects only the speed of the search.
-///
-/// A read sorts by its invocation time. A write sorts by the earliest reply that contains its first string, and then by
-/// the position of the string in that reply. A write that no read has seen sorts by its own reply time.
-fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usize) {
-    let (Action::Put(values) | Action::Append(values)) = &operation.action else { return (operation.invoked_at, 0) };
-    let reply_time = |operation: &Operation| operation.returned_at.unwrap_or(u64::MAX);
-
-    let observations = history.iter().filter_map(|read| {
-        let Action::Read(Some(list)) = &read.action else { return None };
-        let position_in_reply = list.iter().position(|text| values.first() == Some(text))?;
-        Some((reply_time(read), position_in_reply))
-    });
-    observations.min().unwrap_or((reply_time(operation), 0))
-}
-
-/// Returns the writes that have a string in the result of `read`.
-fn writes_seen_by(history: &[Operation], read: &Operation) -> OperationSet {
-    let mut seen = OperationSet::default();
-    let Action::Read(Some(list)) = &read.action else { return seen };
-
-    for (i, operation) in history.iter().enumerate() {
-        if let Action::Put(values) | Action::Append(values) = &operation.action
-            && values.iter().any(|text| list.contains(text))
-        {
-            seen = seen.with(i);
-        }
-    }
-    seen
-}
-
 /// A set of operations. Bit `i` stands for `history[i]`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct OperationSet(u64);
@@ -118,9 +89,24 @@ impl OperationSet {
 enum Value {
     Missing,
     List(List),
-    /// Stands for any list that is not a prefix of an unplaced read's result. The contents of these lists no longer
-    /// matter, so merging them into one value reduces the number of states.
+    /// A list that no unplaced read can return, even after more appends. An example is [a, b], if no unplaced read
+    /// starts with a, b. The contents of such lists no longer matter, so merging them reduces the number of states.
     Unobserved,
+}
+
+impl Value {
+    fn after_append(&self, values: &List) -> Value {
+        match self {
+            Value::Missing => Value::List(values.clone()),
+            Value::List(list) => Value::List(list.iter().chain(values).cloned().collect()),
+            Value::Unobserved => Value::Unobserved,
+        }
+    }
+
+    /// Returns true if appends could turn this list into `result`, or if it already equals `result`.
+    fn is_prefix_of(&self, result: &List) -> bool {
+        matches!(self, Value::List(list) if result.starts_with(list))
+    }
 }
 
 struct Search<'a> {
@@ -135,14 +121,18 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Returns true if the order can be completed. `placed` is the set of the operations that are already in the
-    /// order, and `value` is the key's value after them.
+    /// order, and `value` is the key's value after them. Also returns false if the search has reached its limit.
     fn can_linearize(&mut self, mut placed: OperationSet, value: Value) -> bool {
-        // First place the candidate reads that return `value`. This needs no backtracking: a read does not change the
-        // value, and placing it can only add candidates.
-        while let Some(i) = self.candidates(placed).find(|i| self.is_matching_read(*i, &value)) {
+        // First place the reads that may come next and return `value`. This needs no backtracking: a read does not
+        // change the value, and placing it can only allow more operations to come next.
+        while let Some(i) = self.placeable(placed).find(|i| self.is_matching_read(*i, &value)) {
             placed = placed.with(i);
         }
-        let Some(value) = self.prune_or_simplify(placed, value) else { return false };
+
+        if self.unplaced(placed).any(|i| self.is_impossible_read(i, placed, &value)) {
+            return false;
+        }
+        let value = self.simplify(placed, value);
 
         // An operation without a reply need not take effect, so it may stay unplaced.
         if self.unplaced(placed).all(|i| self.history[i].returned_at.is_none()) {
@@ -157,14 +147,13 @@ impl Search<'_> {
             return false;
         }
 
-        // Try each candidate write as the next operation.
-        let candidates: Vec<usize> = self.candidates(placed).collect();
-        for i in candidates {
-            let next_value = match (&self.history[i].action, &value) {
-                (Action::Read(_), _) => continue,
-                (Action::Put(values), _) | (Action::Append(values), Value::Missing) => Value::List(values.clone()),
-                (Action::Append(values), Value::List(list)) => Value::List([&list[..], values].concat()),
-                (Action::Append(_), Value::Unobserved) => Value::Unobserved,
+        // Try each write that may come next.
+        let next_operations: Vec<usize> = self.placeable(placed).collect();
+        for i in next_operations {
+            let next_value = match &self.history[i].action {
+                Action::Read(_) => continue,
+                Action::Put(values) => Value::List(values.clone()),
+                Action::Append(values) => value.after_append(values),
             };
             if self.can_linearize(placed.with(i), next_value) {
                 return true;
@@ -181,29 +170,37 @@ impl Search<'_> {
         }
     }
 
-    /// Returns `None` if an unplaced read has become impossible, so that the search can backtrack. Otherwise returns
-    /// `value`, simplified to `Unobserved` if no unplaced read depends on it.
-    fn prune_or_simplify(&self, placed: OperationSet, value: Value) -> Option<Value> {
-        let mut is_observed = false;
-        for i in self.unplaced(placed) {
-            match (&self.history[i].action, &value) {
-                (Action::Read(None), Value::Missing) => is_observed = true,
-                // No operation deletes the key, so it cannot become missing again.
-                (Action::Read(None), _) => return None,
-                (Action::Read(Some(read)), Value::List(list)) if read.starts_with(list) => is_observed = true,
-                // The read has seen a placed write, but its result does not start with the current list. Strings are
-                // unique, so no later write can produce that result.
-                (Action::Read(Some(_)), _) if self.seen_writes[i].overlaps(placed) => return None,
-                _ => {}
-            }
+    /// Returns true if operation `i` is a read whose result no further writes can produce.
+    fn is_impossible_read(&self, i: usize, placed: OperationSet, value: &Value) -> bool {
+        match &self.history[i].action {
+            // No operation deletes the key, so it cannot become missing again.
+            Action::Read(None) => *value != Value::Missing,
+            // Suppose that the read has returned [a, b], that a is placed, and that the list is now [a, c]. Appends
+            // cannot remove c. A put would remove a too, and no other write contains a, because strings are unique.
+            Action::Read(Some(result)) => self.seen_writes[i].overlaps(placed) && !value.is_prefix_of(result),
+            Action::Put(_) | Action::Append(_) => false,
+        }
+    }
+
+    /// Replaces a list with `Unobserved` if no unplaced read depends on it.
+    fn simplify(&self, placed: OperationSet, value: Value) -> Value {
+        if value == Value::Missing {
+            return value;
         }
 
-        Some(if is_observed || value == Value::Missing { value } else { Value::Unobserved })
+        for i in self.unplaced(placed) {
+            if let Action::Read(Some(result)) = &self.history[i].action
+                && value.is_prefix_of(result)
+            {
+                return value;
+            }
+        }
+        Value::Unobserved
     }
 
     /// Returns the operations that may be placed next. An operation qualifies if no unplaced operation returned before
     /// it was invoked.
-    fn candidates(&self, placed: OperationSet) -> impl Iterator<Item = usize> {
+    fn placeable(&self, placed: OperationSet) -> impl Iterator<Item = usize> {
         let first_return = self.unplaced(placed).filter_map(|i| self.history[i].returned_at).min();
         self.unplaced(placed).filter(move |i| first_return.is_none_or(|first| self.history[*i].invoked_at < first))
     }
@@ -214,12 +211,51 @@ impl Search<'_> {
     }
 }
 
+/// Returns the writes that have a string in the result of `read`.
+fn writes_seen_by(history: &[Operation], read: &Operation) -> OperationSet {
+    let mut seen = OperationSet::default();
+    let Action::Read(Some(list)) = &read.action else { return seen };
+
+    for (i, operation) in history.iter().enumerate() {
+        if let Action::Put(values) | Action::Append(values) = &operation.action
+            && values.iter().any(|text| list.contains(text))
+        {
+            seen = seen.with(i);
+        }
+    }
+    seen
+}
+
+/// Returns a sort key that estimates when `operation` took effect. The estimate affects only the speed of the search.
+///
+/// A read sorts by its invocation time. A write sorts by the earliest reply that contains its first string, and then by
+/// the position of the string in that reply. A write that no read has seen sorts by its own reply time.
+fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usize) {
+    let written = match &operation.action {
+        Action::Read(_) => return (operation.invoked_at, 0),
+        Action::Put(values) | Action::Append(values) => values,
+    };
+
+    let mut observations = Vec::new();
+    for read in history {
+        let Action::Read(Some(result)) = &read.action else { continue };
+        if let Some(position) = result.iter().position(|text| Some(text) == written.first()) {
+            observations.push((reply_time(read), position));
+        }
+    }
+    observations.into_iter().min().unwrap_or((reply_time(operation), 0))
+}
+
+fn reply_time(operation: &Operation) -> u64 {
+    operation.returned_at.unwrap_or(u64::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// The return time of an operation without a reply.
-    const NEVER: u64 = 0;
+    const NEVER: u64 = u64::MAX;
 
     fn list(words: &str) -> List {
         words.split_whitespace().map(Arc::from).collect()
@@ -235,7 +271,8 @@ mod tests {
                 "put" => Action::Put(list(words)),
                 "append" => Action::Append(list(words)),
                 "missing" => Action::Read(None),
-                _ => Action::Read(Some(list(words))),
+                "read" => Action::Read(Some(list(words))),
+                _ => panic!("unknown kind of operation: {text}"),
             };
             let returned_at = if returned_at == NEVER { None } else { Some(returned_at) };
             operations.push(Operation { invoked_at, returned_at, action });

@@ -4,12 +4,13 @@
 //! phases, the cluster has a limited time to elect a leader, reply to all waiting clients, replicate a new append to
 //! every running node, and serve a new read.
 //!
-//! The third phase cuts some links permanently, and runs only if pre-vote and check-quorum are enabled. The cluster
-//! must remain available as long as some node can reach a majority that could vote for it. (Cloudflare's outage of 2020
-//! was a violation of this property.)
+//! The third phase cuts some links permanently. The cluster must remain available as long as some node can reach a
+//! majority that could vote for it. This needs two extensions of Raft, which `Profile::pre_vote` enables together: a
+//! node starts an election only if it could win (pre-vote), and a leader that cannot reach a majority steps down
+//! (check-quorum).
 //!
-//! Nodes identify each other's disks by id. If a node loses its disk, its peers distrust the new disk until an operator
-//! *readmits* the node. A *foreign* disk belongs to another cluster.
+//! Earlier faults may have replaced disks. A node with a new disk has forgotten its votes and entries, so its peers
+//! do not *trust* it until an operator *readmits* it. A *foreign* disk belongs to another cluster.
 
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;
@@ -23,26 +24,10 @@ pub const PROGRESS_TIMEOUT: Micros = 60 * ELECTION_TIMEOUT.1;
 impl World {
     /// Stops the faults, checks liveness, and runs the final safety checks.
     pub fn run_final_checks(&mut self) -> CheckResult {
-        self.profile.disable_faults();
-        self.workload.stopped = true;
-        while self.remove_one_foreign_disk() {}
+        self.stop_faults();
 
-        let majority = self.random_trusted_majority();
-        let node_numbers: Vec<usize> = majority.iter().map(|i| i + 1).collect();
-        self.add_to_trace(format!("the faults stop; running nodes: {node_numbers:?}"));
-        // Skip the first phase if the majority may depend on the other nodes. That is the case if a disk is untrusted,
-        // or if a member has lost a committed entry that no other member has.
-        if self.are_all_disks_trusted_by(&majority) && self.can_repair_each_other(&majority) {
-            self.check_progress(&majority)?;
-        }
-
-        self.add_to_trace("all nodes are up".to_owned());
-        let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
-        self.check_progress(&all_nodes)?;
-        for node in &self.nodes {
-            self.checker.check_store(node.id, node.store())?;
-        }
-
+        self.check_progress_of_majority()?;
+        self.check_progress_of_all_nodes()?;
         if self.profile.pre_vote {
             self.check_progress_with_cut_links()?;
         }
@@ -51,7 +36,40 @@ impl World {
         self.checker.finish()
     }
 
-    /// Returns the indexes of random nodes with trusted disks, up to a majority of the cluster.
+    fn stop_faults(&mut self) {
+        self.profile.disable_faults();
+        self.workload.stopped = true;
+        while self.disks.iter().any(|disk| disk.is_foreign) {
+            self.remove_one_foreign_disk();
+        }
+    }
+
+    fn check_progress_of_majority(&mut self) -> CheckResult {
+        let majority = self.random_trusted_majority();
+        let node_numbers: Vec<usize> = majority.iter().map(|i| i + 1).collect();
+        self.add_to_trace(format!("the faults stop; running nodes: {node_numbers:?}"));
+
+        // The majority may need the other nodes, either to readmit a node, or to get back a committed entry that
+        // injected disk damage has destroyed.
+        let is_self_sufficient = self.are_all_disks_trusted_by(&majority) && self.can_repair_each_other(&majority);
+        if is_self_sufficient {
+            self.check_progress(&majority)?;
+        }
+        Ok(())
+    }
+
+    fn check_progress_of_all_nodes(&mut self) -> CheckResult {
+        self.add_to_trace("all nodes are up".to_owned());
+        let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
+        self.check_progress(&all_nodes)?;
+
+        for node in &self.nodes {
+            self.checker.check_store(node.id, node.store())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the indexes of a random majority with trusted disks. If too few disks are trusted, returns fewer nodes.
     fn random_trusted_majority(&mut self) -> Vec<usize> {
         let untrusted = self.checker.disk_tracker.untrusted_nodes(&self.disks);
         let mut trusted: Vec<usize> = (0..self.nodes.len()).filter(|i| !untrusted.contains(i)).collect();
@@ -68,12 +86,18 @@ impl World {
     /// Returns true if no node is waiting for readmission, and each of `running_nodes` trusts the current disks of all
     /// nodes.
     fn are_all_disks_trusted_by(&self, running_nodes: &[usize]) -> bool {
-        let running_disks = || running_nodes.iter().map(|i| &self.disks[*i]);
-        !self.is_any_disk_untrusted()
-            && running_disks().any(SimDisk::has_cluster_id)
-            && running_disks().all(|disk| disk.trusts_disk_ids(&self.disks))
+        if self.is_any_disk_untrusted() {
+            return false;
+        }
+
+        // The committed log trusts all disks, but the running nodes may not know that yet. A node learns the disk ids
+        // together with the cluster's id, and trusts any disk until then. So at least one node must have that id.
+        let running_disks: Vec<&SimDisk> = running_nodes.iter().map(|i| &self.disks[*i]).collect();
+        running_disks.iter().any(|disk| disk.has_cluster_id())
+            && running_disks.iter().all(|disk| disk.trusts_disk_ids(&self.disks))
     }
 
+    /// Returns true if, according to the committed log, some node is waiting for readmission.
     fn is_any_disk_untrusted(&self) -> bool {
         !self.checker.disk_tracker.untrusted_nodes(&self.disks).is_empty()
     }
@@ -89,9 +113,10 @@ impl World {
         let deadline = self.now + PROGRESS_TIMEOUT;
         while !self.has_converged(running_nodes) {
             if self.now > deadline {
-                // A delayed readmission request may have arrived during this phase. Completing the readmission requires
-                // the whole cluster, so the timeout is then not a failure.
-                if !is_whole_cluster && !self.are_all_disks_trusted_by(running_nodes) {
+                // The running nodes trusted all disks at the start, but a delayed readmission request may have changed
+                // that. Completing the readmission requires the whole cluster, so the timeout is then not a failure.
+                let needs_stopped_nodes = !is_whole_cluster && !self.are_all_disks_trusted_by(running_nodes);
+                if needs_stopped_nodes {
                     return Ok(());
                 }
 
@@ -104,8 +129,7 @@ impl World {
         Ok(())
     }
 
-    /// Starts or wakes `running_nodes`, and keeps all other nodes down. Ends all pauses and disk slowdowns, and resets
-    /// each node's window to that of the profile.
+    /// Starts or wakes `running_nodes`, and keeps all other nodes down. Ends all pauses and disk slowdowns.
     fn run_only(&mut self, running_nodes: &[usize]) {
         for i in 0..self.nodes.len() {
             let node = &mut self.nodes[i];
@@ -113,6 +137,8 @@ impl World {
             node.paused_until = 0;
             node.slow_disk_until = 0;
             if let Some(replica) = node.replica_mut() {
+                // A run may have set very low limits on the size and number of messages. `disable_faults` has restored
+                // the defaults in the profile, but a running node still has the old limits.
                 replica.raft.set_window(self.profile.window);
             }
 
@@ -131,6 +157,7 @@ impl World {
     fn check_progress_with_cut_links(&mut self) -> CheckResult {
         let uses_foreign_disk = pick(&mut self.rng, &[true, false, false]);
         if uses_foreign_disk {
+            // No node has a foreign disk at this point, so this inserts one, unless the cluster has only one node.
             self.toggle_foreign_disk();
         }
         let own_cluster_nodes: Vec<usize> = (0..self.nodes.len()).filter(|i| !self.disks[*i].is_foreign).collect();
@@ -158,6 +185,7 @@ impl World {
         Ok(())
     }
 
+    /// Combines one to four of the faults that cut links (see `Fault`).
     fn cut_random_links(&mut self) {
         let faults =
             [Fault::CutOneWay, Fault::CutTwoWay, Fault::Ring, Fault::Bridge, Fault::IsolateLeader, Fault::Partition];
@@ -188,6 +216,8 @@ impl World {
         let voter = &self.nodes[voter];
         let candidate = &self.nodes[candidate];
         let is_cut = self.network.is_cut(voter.id, candidate.id) || self.network.is_cut(candidate.id, voter.id);
+
+        // Entry ids compare by term, and then by index. A node that is down gives `None`, which is less than any id.
         let last_entry = |node: &SimNode| node.raft().map(|raft| raft.log().last());
         !is_cut && last_entry(voter) <= last_entry(candidate)
     }
@@ -198,6 +228,7 @@ impl World {
         let commit_index = self.checker.committed_log.len() as u64;
         let is_caught_up = |i: &usize| {
             let node = &self.nodes[*i];
+            // The state machine can run ahead of the simulated time, but `node.applied` cannot. Both must agree.
             node.is_up() && node.applied == commit_index && node.store().last_applied() == commit_index
         };
         let is_whole_cluster = running_nodes.len() == self.nodes.len();

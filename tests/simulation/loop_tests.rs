@@ -1,4 +1,4 @@
-//! Tests the timing of the raft loop (a node's main loop) in simulated clusters without random faults.
+//! Tests how the raft loop (a node's main loop) schedules its disk work, in simulated clusters without random faults.
 //!
 //! A *sync* forces written data to the disk, and blocks the loop until it is done. With *group commit*, a leader that
 //! has many clients delays appends briefly, so that one write and one sync serve a whole *batch* of them. Times are
@@ -16,10 +16,12 @@ use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
 use crate::session::change::Change;
 use crate::text::random::Random;
 
-/// The minimum and maximum duration of a slow disk sync. Two slow syncs exceed the minimum election timeout of 60 ms.
-/// Simulated timers are 100 times shorter than the defaults, so this range represents 3.1–3.5 s.
+/// The duration of a slow sync. It is chosen so that a leader that is silent for two syncs in a row exceeds the minimum
+/// election timeout, which is 60 ms here. A real node's timers are 100 times longer, so for it this would be 3.1–3.5 s.
 const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
 const GROUP_COMMIT_MICROS: Micros = GROUP_COMMIT_DELAY.as_micros() as Micros;
+/// The index of the client that `idle_cluster` adds. It sends no requests, and serves only as a timer for `run_for`.
+const IDLE_CLIENT: usize = 0;
 
 /// Returns an idle cluster of three nodes, and the index of its leader.
 fn idle_cluster(seed: u64) -> (World, usize) {
@@ -35,9 +37,9 @@ fn idle_cluster(seed: u64) -> (World, usize) {
         ..base
     };
 
-    let mut world = World::with_profile(rng, profile, None, CheckMode::WhiteBox, Trace::unbounded());
+    let no_mutant = None;
+    let mut world = World::with_profile(rng, profile, no_mutant, CheckMode::WhiteBox, Trace::unbounded());
     world.workload.stopped = true;
-    // This client sends no requests. `run_for` only uses its wake-up event as a timer.
     world.add_production_client();
 
     let (_, max_election_timeout) = ELECTION_TIMEOUT;
@@ -48,18 +50,22 @@ fn idle_cluster(seed: u64) -> (World, usize) {
 
 fn run_for(world: &mut World, duration: Micros) {
     let end = world.now + duration;
-    // Schedule an event at `end`, so that the simulated time does not jump past it.
-    world.schedule_client_wakeup(0, duration);
+    // Time jumps from one event to the next. Wake the idle client at `end`, so that it does not jump past that.
+    world.schedule_client_wakeup(IDLE_CLIENT, duration);
     while world.now < end {
         world.step().unwrap();
     }
 }
 
-/// Sends an append request to `node`, and then runs the cluster for `duration`.
+/// Sends an append request without a session to `node`, and then runs the cluster for `duration`.
 fn append_and_run_for(world: &mut World, node: usize, duration: Micros) {
     let append = Change::Append(format!("at {}", world.now).into());
     world.inject_request(node, append.request(None));
     run_for(world, duration);
+}
+
+fn clear_trace(world: &mut World) {
+    world.trace = Trace::unbounded();
 }
 
 #[test]
@@ -99,7 +105,11 @@ fn busy_leader_steps_down_if_it_receives_nothing() {
 fn appends_that_arrive_during_a_group_commit_share_one_step() {
     // With few clients, the leader does not use group commit.
     assert_eq!(batch_sizes(0), [1; 7]);
-    // With many clients, only the first append is written at once. Each later batch collects appends for one delay.
+
+    // With many clients, appends wait while an earlier entry is uncommitted, but for at most one delay:
+    //
+    //     arrival, in delays:   0.0   | 0.3  0.6  0.9  1.2 | 1.5  1.8
+    //     written at:           0.0   | 1.3                | 2.5
     assert_eq!(batch_sizes(GROUP_COMMIT_THRESHOLD), [1, 4, 2]);
 }
 
@@ -109,10 +119,12 @@ fn appends_that_arrive_during_a_group_commit_share_one_step() {
 fn batch_sizes(extra_clients: usize) -> Vec<u64> {
     let (mut world, leader) = idle_cluster(0);
     world.nodes[leader].replica_mut().unwrap().io.extra_clients = extra_clients;
+    // The leader updates its count of clients only when it replies, so let it reply once.
     append_and_run_for(&mut world, leader, 10 * GROUP_COMMIT_MICROS);
 
+    // Cut all links.
     world.network.keep_only_links(|_, _| false);
-    world.trace = Trace::unbounded();
+    clear_trace(&mut world);
     for _ in 0..7 {
         append_and_run_for(&mut world, leader, GROUP_COMMIT_MICROS * 3 / 10);
     }
@@ -132,11 +144,13 @@ fn batch_sizes(extra_clients: usize) -> Vec<u64> {
 fn busy_follower_redirects_an_append_within_two_syncs() {
     let (mut world, leader) = idle_cluster(0);
     let follower = (leader + 1) % 3;
+
+    // Make the follower start a slow sync.
     world.nodes[follower].slow_disk_until = Micros::MAX;
     append_and_run_for(&mut world, leader, MS);
 
     // Send one append to the follower, and keep it busy with entries from the leader.
-    world.trace = Trace::unbounded();
+    clear_trace(&mut world);
     append_and_run_for(&mut world, follower, MS);
     for _ in 0..100 {
         append_and_run_for(&mut world, leader, 10 * MS);
@@ -148,8 +162,7 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
         .position(|event| event.to_string().contains("redirected"))
         .expect("the follower logged no redirect");
 
-    // Count the syncs before the redirect. The events of one sync share a timestamp, so distinct timestamps count
-    // syncs.
+    // The follower logs its new entries once per sync, all with the same timestamp. So distinct timestamps count syncs.
     let appends = events[..redirect_position].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
     let sync_times: BTreeSet<_> = appends.map(|event| event.at).collect();
     assert_eq!(sync_times.len(), 2);
@@ -167,12 +180,13 @@ fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
     world.profile.eager_snapshots = false;
     let (file_number, meta) = current_snapshot(&world).expect("the leader took no snapshot");
 
-    // Make every snapshot operation fail (1000 per mille). The leader then finds its snapshot corrupt, and cannot write
-    // a replacement, as on a full disk. The test appends no more entries, so only the repair can trigger a new
-    // snapshot.
+    // Tell the leader that its snapshot is unreadable, and make every snapshot operation fail (1000 per mille), as on a
+    // full disk. The test appends no more entries, so only the repair can trigger a new snapshot.
     world.profile.snapshot_failure_rate = 1000;
     world.nodes[leader].push_to_inbox(Incoming::SnapshotUnreadable(meta));
     run_for(&mut world, 1000 * MS);
+
+    // The delay between attempts starts at 100 ms and doubles. That allows four attempts: at 0, 100, 300 and 700 ms.
     assert!(
         world.disks[leader].last_file_number() <= file_number + 4,
         "too many new log files: each snapshot attempt adds one, so the retries must back off"

@@ -1,33 +1,33 @@
-//! Checks that the reads of simulated clients are linearizable (Herlihy & Wing 1990).
+//! Checks that the reads of simulated clients are linearizable (Herlihy & Wing 1990): a read must reflect every write
+//! that had completed, and everything that another read had returned, before the read was invoked.
 //!
-//! Each key holds a list of strings. One key is special: the *log key* (`LOG_KEY`) is append-only, and clients read it
-//! with `Request::Log`.
+//! Each key holds a list of strings. One key is special: the *log key* (`LOG_KEY`) is append-only, and each of its
+//! strings is addressed by the index of the Raft entry that wrote it.
 //!
-//! All writes go through one replicated log, and each reply contains an entry id. This makes it cheap to check a whole
-//! run for all keys together. A read returns the state after some prefix of the committed log. The reply limits that
-//! prefix to an *interval*: the prefix includes the entry that wrote the returned list, but not the key's next write.
+//! All writes go through Raft's log, and each reply names an entry. So one number is enough to check all keys together:
+//! the *highest observed index*. Suppose that it is 7 when a read of key k is invoked, and that the read returns the
+//! value that entry 5 wrote. This is correct if k still has that value after entry 7. If entry 6 wrote to k, the read
+//! is stale.
 //!
-//! Operation A *precedes* B if A returned before B was invoked. A run is linearizable if and only if each read can be
-//! assigned a prefix in its interval such that:
+//! `history.rs` checks each key again with an independent algorithm.
+//!
+//! # Why this check is exact
+//!
+//! A read returns the state after some *prefix* of the committed log. Operation A *precedes* B if A returned before B
+//! was invoked. A run is linearizable if and only if each read has a prefix that gives its result, such that:
 //!
 //! 1. A read's prefix contains every write that precedes the read.
 //! 2. A read's prefix is at least as long as that of every read that precedes it.
 //! 3. A write's entry comes after the prefix of every read that precedes the write.
 //! 4. A write's entry comes after that of every write that precedes it.
 //!
-//! The conditions are sufficient: sort the writes in log order, and insert each read after the last entry of its
-//! prefix. Sort reads with equal prefixes by invocation time. Each read then sees exactly the writes before it, and
-//! conditions 1 to 4 ensure that the order respects real time.
+//! If the conditions hold, list the writes in log order, and insert each read after its prefix (reads with equal
+//! prefixes in the order of their invocation). That is a linearization. Conversely, in any linearization, the writes
+//! before a read are a prefix that meets the conditions.
 //!
-//! The conditions are necessary: take any linearization, and let each read's prefix be the writes before that read. A
-//! linearization respects real time, so conditions 1 to 4 hold.
-//!
-//! The checker assigns each read the shortest prefix that the conditions allow. A longer prefix would only make the
-//! conditions harder for later operations, so if the shortest prefix fails, every choice fails. Conditions 1 and 2 then
-//! reduce to one number: the prefix must reach the value that [`ReadChecker::highest_observed_index`] had when the
-//! read was invoked.
-//!
-//! `history.rs` checks each key again with an independent algorithm.
+//! [`ReadChecker::complete_read`] checks conditions 1 and 2. It tries only the shortest prefix that they allow, because
+//! a longer one would only make the conditions harder for later operations. `Workload::check_and_record_acked_write`
+//! checks conditions 3 and 4.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ use crate::wire::client::{Answer, Request};
 use super::checker::{CheckResult, Checker, Failure, fail};
 use super::history::{self, Action, List, Operation, Verdict};
 
-/// The number of keys in use at the same time. Each slot holds one key.
+/// The clients use only a few keys at a time, so that their operations meet. Each of these keys occupies a *slot*.
 const KEY_SLOTS: u64 = 3;
 /// The number of operations after which a slot gets a new key. This keeps each key's history short.
 const OPERATIONS_PER_KEY: u64 = 16;
@@ -66,6 +66,7 @@ pub enum ReadResult {
 
 impl PendingRead {
     pub fn request(&self) -> Request {
+        // A `local` read would not be linearizable. For `Get`, `from` is a position in the list, and 1 is its start.
         if &*self.key == LOG_KEY {
             Request::Log { from: self.from, local: false }
         } else {
@@ -75,7 +76,10 @@ impl PendingRead {
 }
 
 impl ReadResult {
-    /// Parses a complete reply. A reply with further pages is an error, because simulated lists always fit on one page.
+    /// Parses a reply, which consists of `Entry` lines and `End`, of `Value` lines and `EndOfValues`, or of `NoKey`.
+    ///
+    /// A node splits a long result into pages, and `next` says where the next page would start. Simulated lists always
+    /// fit on one page, so `next` must be past the end.
     pub fn parse(reply: &[Answer]) -> Result<ReadResult, Failure> {
         let mut entries = Vec::new();
         let mut values = List::new();
@@ -88,6 +92,7 @@ impl ReadResult {
                     return Ok(ReadResult::List(Some((*changed, values))));
                 }
                 Answer::NoKey { .. } => return Ok(ReadResult::List(None)),
+                // Another kind of line, or the end of a page that is not the last.
                 _ => break,
             }
         }
@@ -158,12 +163,14 @@ impl ReadChecker {
         self.highest_observed_index = self.highest_observed_index.max(id.index);
 
         let Some((key, position)) = self.write_positions.get(&write_number) else {
-            // This is a write to the log key.
+            // Only the writes to the log key have no position in a history.
             self.last_seen_log_key_index = self.last_seen_log_key_index.max(id.index);
             return;
         };
-        if let Some(history) = self.histories.get_mut(key) {
-            history[*position].returned_at.get_or_insert(now);
+        let history = self.histories.get_mut(key).expect("`begin_write` has created the history");
+        let operation = &mut history[*position];
+        if operation.returned_at.is_none() {
+            operation.returned_at = Some(now);
         }
     }
 
@@ -196,6 +203,9 @@ impl ReadChecker {
 
         // The shortest possible prefix meets conditions 1 and 2, and includes the write that the read has returned.
         let prefix_end = read.min_index.max(result.last_change_index());
+
+        // Compare the result with the state after that prefix. The checker looks it up in its `KeyVersions`, or in its
+        // copy of the log key.
         checker.check_read(&read, prefix_end, &result)?;
         self.highest_observed_index = self.highest_observed_index.max(prefix_end);
         Ok(())
@@ -247,16 +257,15 @@ impl KeyVersions {
         versions.push((entry.id.index, list));
     }
 
-    /// Returns true if `key` has the value `list` once the log is applied up to `last_index`. `list` has the same form
-    /// as in [`ReadResult::List`].
-    pub fn has_value_at(&self, key: &str, last_index: Index, list: Option<&(EntryId, List)>) -> bool {
-        let versions = self.keys.get(key).map_or(&[][..], Vec::as_slice);
-        let applied_count = versions.partition_point(|(index, _)| *index <= last_index);
-        let current_version = versions[..applied_count].last();
+    /// Returns true if `read_value` is the value of `key` once the log is applied up to `last_index`. It has the same
+    /// form as in [`ReadResult::List`].
+    pub fn has_value_at(&self, key: &str, last_index: Index, read_value: Option<&(EntryId, List)>) -> bool {
+        let Some(versions) = self.keys.get(key) else { return read_value.is_none() };
+        let current_version = versions.iter().rfind(|(index, _)| *index <= last_index);
 
-        match (current_version, list) {
+        match (current_version, read_value) {
             (None, None) => true,
-            (Some((index, values)), Some((changed, list))) => *index == changed.index && values == list,
+            (Some((index, list)), Some((read_entry, read_list))) => *index == read_entry.index && list == read_list,
             _ => false,
         }
     }

@@ -2,7 +2,8 @@
 
 use raft_lab::event::{Event, EventKind};
 
-/// Formats the event as one log line. The old format has no disk ids, and no line number or checksum at the end.
+/// Today's lines differ in two ways. Some contain the id of a node's data directory (its *disk*), which is removed
+/// here. All end with a line number and a checksum, which `Display` leaves out anyway.
 pub fn format_as_old_release(event: &Event) -> String {
     let mut event = event.clone();
     if let EventKind::Start { disk, .. } | EventKind::Peer { disk, .. } = &mut event.fact {

@@ -8,9 +8,11 @@
 //! A *session* lets a client retry safely. The client gives each write a sequence number, and the store (the replicated
 //! state machine) applies each number only once. A write is *invoked* when the client creates it, and is *pending*
 //! until it is acknowledged or abandoned. In between, it may be sent many times, each time as a request with a new
-//! token.
+//! token. A session's id consists of an applied log index (`born`) and a random number (`nonce`).
 //!
 //! The simulator calls [`Workload::wake`] to let a client send requests, and [`Workload::on_reply`] for each reply.
+
+mod replies;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,14 +21,14 @@ use crate::text::random::Random;
 use crate::types::{ClientId, Command, EntryId, Index, KeyWrite, LOG_KEY, Session, Token, WriteKind};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
-use super::checker::{CheckResult, Checker, fail};
 use super::network::random_delay;
-use super::node::to_node_index;
 use super::profile::{Micros, Profile, chance_per_mille, pick};
-use super::reads::{PendingRead, ReadChecker, ReadResult};
+use super::reads::{PendingRead, ReadChecker};
 
 /// The chance, per mille, that a client without pending writes starts a new session when it wakes.
 const NEW_SESSION_RATE: u64 = 20;
+/// The client that sends the requests of the liveness check.
+const FIRST_CLIENT: usize = 0;
 
 /// A request that a client has sent to the node with index `node`. The token matches the reply to the request.
 pub struct OutgoingRequest {
@@ -36,7 +38,7 @@ pub struct OutgoingRequest {
     pub request: Request,
 }
 
-/// A write that has no reply yet.
+/// A write that has been neither acknowledged nor abandoned.
 pub struct PendingWrite {
     /// Identifies the write. The writes of all clients are numbered consecutively.
     number: u64,
@@ -73,8 +75,26 @@ struct Client {
 }
 
 impl Client {
-    /// With a session, resending is safe because the store applies each sequence number only once. Without a session,
-    /// it is safe only if the client's single pending write has just been refused.
+    fn position_of_write(&self, number: u64) -> Option<usize> {
+        self.pending_writes.iter().position(|write| write.number == number)
+    }
+
+    /// Returns true if the next sequence number is less than `pipeline_depth` ahead of the oldest pending write. The
+    /// store caches only a session's most recent results, and a retry must still find its result there.
+    fn has_room_for_write(&self, pipeline_depth: usize) -> bool {
+        let oldest_seq = self.pending_writes.front().and_then(PendingWrite::seq).unwrap_or(self.next_seq);
+        self.next_seq < oldest_seq + pipeline_depth as u64
+    }
+
+    /// Uses up the next sequence number of the client's session.
+    fn allocate_seq(&mut self) -> Session {
+        let session = Session { client: self.session.expect("the client has a session"), seq: self.next_seq };
+        self.next_seq += 1;
+        session
+    }
+
+    /// Makes the client resend all its pending writes when it next wakes. Without a session, this is safe only if the
+    /// client's single pending write has just been refused.
     fn mark_writes_for_resending(&mut self) {
         for write in &mut self.pending_writes {
             write.needs_sending = true;
@@ -106,13 +126,36 @@ impl OutstandingRequests {
     }
 }
 
-/// The state of the read that the liveness check requests. The first client retries it until a read succeeds.
+/// The read with which the liveness check tests that the cluster serves reads. The first client sends it again and
+/// again, until a read of any client succeeds.
 #[derive(Default, PartialEq)]
 enum FinalRead {
     #[default]
     NotPending,
     NeedsSending,
     SentAt(Micros),
+}
+
+impl FinalRead {
+    fn is_due(&self, now: Micros, timeout: Micros) -> bool {
+        match self {
+            FinalRead::NotPending => false,
+            // No final read is sent during the first timeout of a run.
+            FinalRead::NeedsSending => now > timeout,
+            FinalRead::SentAt(sent_at) => now > sent_at + timeout,
+        }
+    }
+
+    fn on_read_completed(&mut self) {
+        *self = FinalRead::NotPending;
+    }
+
+    /// After the refusal of any client's read, retries without waiting for the timeout.
+    fn on_read_refused(&mut self) {
+        if *self != FinalRead::NotPending {
+            *self = FinalRead::NeedsSending;
+        }
+    }
 }
 
 #[derive(Default)]
@@ -136,11 +179,14 @@ pub struct Workload {
 
 impl Workload {
     pub fn new(profile: &Profile) -> Workload {
-        // The last client has no session.
-        let new_client =
-            |index| Client { is_sessionless: index == profile.session_clients, next_seq: 1, ..Client::default() };
+        let mut clients = Vec::new();
+        for _ in 0..profile.session_clients {
+            clients.push(Client { next_seq: 1, ..Client::default() });
+        }
+        clients.push(Client { is_sessionless: true, next_seq: 1, ..Client::default() });
+
         Workload {
-            clients: (0..=profile.session_clients).map(new_client).collect(),
+            clients,
             node_count: profile.size as usize,
             pipeline_depth: profile.pipeline_depth,
             ..Workload::default()
@@ -171,12 +217,14 @@ impl Workload {
 
     /// Makes the first client send one more write and one more read, even if the workload has stopped.
     pub fn queue_final_requests(&mut self, rng: &mut Random) {
-        let client = &mut self.clients[0];
-        let client_id = *client.session.get_or_insert(ClientId { born: 0, nonce: 0 });
-        let session = Session { client: client_id, seq: client.next_seq };
-        client.next_seq += 1;
+        let client = &mut self.clients[FIRST_CLIENT];
+        if client.session.is_none() {
+            // The client has not started a session yet, so give it one with a fixed id.
+            client.session = Some(ClientId { born: 0, nonce: 0 });
+        }
 
-        self.invoke_write(0, Some(session), rng);
+        let session = client.allocate_seq();
+        self.invoke_write(FIRST_CLIENT, Some(session), rng);
         self.final_read = FinalRead::NeedsSending;
     }
 
@@ -204,15 +252,19 @@ impl Workload {
         let second_text: Arc<str> = format!("{text} too").into();
         let text: Arc<str> = text.into();
 
-        // A little over half of the writes append to the log. The others write to a random key.
         let (kind, key, values) = match rng.below(20) {
+            // Append to the log: usually one string, with the command for that purpose, and sometimes two.
             0..10 => return Command::Append { session, text },
             10 => (WriteKind::Append, LOG_KEY.into(), vec![text, second_text]),
+            // Replace the list at a random key, sometimes with an empty list.
             11 => (WriteKind::Put, self.reads.choose_key(rng), Vec::new()),
             12..15 => (WriteKind::Put, self.reads.choose_key(rng), vec![text]),
+            // Append to the list at a random key.
             15 => (WriteKind::Append, self.reads.choose_key(rng), vec![text, second_text]),
             _ => (WriteKind::Append, self.reads.choose_key(rng), vec![text]),
         };
+
+        // `plain` would select the first release's way of quoting strings.
         Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, plain: false }) }
     }
 
@@ -233,18 +285,10 @@ impl Workload {
         }
         let mut requests = self.send_pending_writes(client_index, profile, rng);
 
-        let is_final_read_due = client_index == 0 && self.is_final_read_due(profile);
-        if is_final_read_due {
-            if let FinalRead::SentAt(_) = self.final_read {
-                // The previous attempt has timed out, so retry at a random node.
-                self.clients[client_index].target_node = rng.below(self.node_count as u64) as usize;
-            }
-            self.final_read = FinalRead::SentAt(now);
-        }
-
-        let should_read = is_final_read_due || (!self.stopped && chance_per_mille(rng, profile.read_rate));
-        if should_read && let Some(request) = self.start_read(client_index, profile, rng) {
-            requests.push(request);
+        if client_index == FIRST_CLIENT && self.final_read.is_due(now, profile.client_timeout) {
+            requests.extend(self.start_final_read(profile, rng));
+        } else if !self.stopped && chance_per_mille(rng, profile.read_rate) {
+            requests.extend(self.start_read(client_index, profile, rng));
         }
         requests
     }
@@ -252,15 +296,15 @@ impl Workload {
     /// If the client has waited too long, it switches to a random node, and resends or abandons its pending writes.
     fn handle_write_timeout(&mut self, client_index: usize, profile: &Profile, rng: &mut Random) {
         let client = &mut self.clients[client_index];
-        // Apply the timeout only if the oldest write is in flight. A refused write is resent anyway, and the refusal
-        // may have named the leader. A timeout would then replace that leader with a random node.
+        // A refused write that waits to be resent does not time out. Its refusal may have named the leader, and a
+        // timeout would replace that leader with a random node.
         let is_waiting = client.pending_writes.front().is_some_and(|write| !write.needs_sending);
         if !is_waiting || self.now <= client.waiting_since + profile.client_timeout {
             return;
         }
 
         client.waiting_since = self.now;
-        client.target_node = rng.below(self.node_count as u64) as usize;
+        client.target_node = random_node(self.node_count, rng);
         if client.is_sessionless {
             client.pending_writes.clear();
         } else {
@@ -268,13 +312,15 @@ impl Workload {
         }
     }
 
-    fn is_final_read_due(&self, profile: &Profile) -> bool {
-        match self.final_read {
-            FinalRead::NotPending => false,
-            // No final read is sent during the first timeout of a run.
-            FinalRead::NeedsSending => self.now > profile.client_timeout,
-            FinalRead::SentAt(sent_at) => self.now > sent_at + profile.client_timeout,
+    /// Starts an attempt of the final read. Returns its request, or `None` if the network loses the request.
+    fn start_final_read(&mut self, profile: &Profile, rng: &mut Random) -> Option<OutgoingRequest> {
+        let has_timed_out = matches!(self.final_read, FinalRead::SentAt(_));
+        if has_timed_out {
+            self.clients[FIRST_CLIENT].target_node = random_node(self.node_count, rng);
         }
+
+        self.final_read = FinalRead::SentAt(self.now);
+        self.start_read(FIRST_CLIENT, profile, rng)
     }
 
     fn invoke_new_writes(&mut self, client_index: usize, last_applied: Index, rng: &mut Random) {
@@ -296,16 +342,11 @@ impl Workload {
         let max_new_writes = 1 + rng.below(self.pipeline_depth as u64);
         for _ in 0..max_new_writes {
             let client = &mut self.clients[client_index];
-            // Limit the client to `pipeline_depth` sequence numbers, starting at its oldest pending write. The store
-            // caches only a session's most recent results, and a retry must still find its result there.
-            let oldest_seq = client.pending_writes.front().and_then(PendingWrite::seq).unwrap_or(client.next_seq);
-            if let Some(id) = client.session
-                && client.next_seq < oldest_seq + self.pipeline_depth as u64
-            {
-                let session = Session { client: id, seq: client.next_seq };
-                client.next_seq += 1;
-                self.invoke_write(client_index, Some(session), rng);
+            if !client.has_room_for_write(self.pipeline_depth) {
+                break;
             }
+            let session = client.allocate_seq();
+            self.invoke_write(client_index, Some(session), rng);
         }
     }
 
@@ -327,7 +368,8 @@ impl Workload {
             let network_delay = client.last_arrival_at - self.now;
 
             let is_lost = chance_per_mille(rng, profile.loss_rate);
-            if !is_lost && let Some(request) = Request::for_command(write.command.clone()) {
+            if !is_lost {
+                let request = Request::for_command(write.command.clone()).expect("a write has a request");
                 requests.push(OutgoingRequest { network_delay, node: client.target_node, token, request });
             }
         }
@@ -341,8 +383,8 @@ impl Workload {
         let request = read.request();
         let token = self.outstanding.register(client_index, RequestKind::Read(read));
 
-        let random_node = rng.below(self.node_count as u64) as usize;
-        let node = pick(rng, &[self.clients[client_index].target_node, random_node]);
+        let choices = [self.clients[client_index].target_node, random_node(self.node_count, rng)];
+        let node = pick(rng, &choices);
         let network_delay = random_delay(profile, rng);
         let is_lost = chance_per_mille(rng, profile.loss_rate);
         if is_lost { None } else { Some(OutgoingRequest { network_delay, node, token, request }) }
@@ -350,134 +392,18 @@ impl Workload {
 
     /// Registers an operator's request to readmit a node that has lost its disk, and returns the request's token.
     pub fn new_readmit_token(&mut self) -> Token {
-        self.outstanding.register(0, RequestKind::Readmit)
+        // The operator is not one of the clients. The client index is not used for this kind of request.
+        self.outstanding.register(FIRST_CLIENT, RequestKind::Readmit)
     }
+}
 
-    pub fn on_reply(&mut self, token: Token, reply_lines: Vec<Answer>, checker: &Checker) -> CheckResult {
-        let Some((client_index, kind)) = self.outstanding.by_token.remove(&token) else {
-            return fail("one answer", format!("second reply to request {token}: {reply_lines:?}"));
-        };
-
-        match (kind, &reply_lines[..]) {
-            (RequestKind::Write(number), [refusal]) if lacks_store_result(refusal) => {
-                self.on_write_refused(client_index, number, refusal);
-                Ok(())
-            }
-            (RequestKind::Write(number), [answer]) => self.on_write_result(client_index, number, answer, checker),
-            (RequestKind::Read(_), [refusal]) if lacks_store_result(refusal) => {
-                self.on_read_refused(client_index, refusal);
-                Ok(())
-            }
-            // Skip the check of reads after a restore, because the checker has no history of the restored cluster.
-            (RequestKind::Read(_), _) if self.acked_after_restore.is_some() => Ok(()),
-            (RequestKind::Read(read), _) => {
-                self.final_read = FinalRead::NotPending;
-                self.reads.complete_read(read, ReadResult::parse(&reply_lines)?, checker)
-            }
-            (RequestKind::Readmit, [answer]) if lacks_store_result(answer) || matches!(answer, Answer::Appended(_)) => {
-                Ok(())
-            }
-            _ => fail("one answer", format!("unexpected reply to request {token}: {reply_lines:?}")),
-        }
-    }
-
-    /// Handles a reply to a write that comes from the store.
-    fn on_write_result(&mut self, client_index: usize, number: u64, answer: &Answer, checker: &Checker) -> CheckResult {
-        match answer {
-            Answer::Appended(id) => self.on_acknowledgement(client_index, number, *id, checker),
-            // An earlier write of the session has not been applied, so resend all pending writes in order.
-            Answer::Error { code: ErrorCode::SessionGap { .. }, .. } => {
-                self.clients[client_index].mark_writes_for_resending();
-                Ok(())
-            }
-            // Ignore a late duplicate of an acknowledged write. The store no longer caches its result.
-            Answer::Error { code: ErrorCode::SessionForgotten, .. } if self.acknowledged.contains_key(&number) => {
-                Ok(())
-            }
-            other => fail("session answers", format!("unexpected reply to write {number}: {other}")),
-        }
-    }
-
-    fn on_write_refused(&mut self, client_index: usize, number: u64, refusal: &Answer) {
-        let client = &mut self.clients[client_index];
-        let Some(position) = client.pending_writes.iter().position(|write| write.number == number) else { return };
-
-        let is_outcome_unknown =
-            matches!(refusal, Answer::Unknown { .. } | Answer::Error { code: ErrorCode::Unconfirmed, .. });
-        if client.is_sessionless && is_outcome_unknown {
-            // Abandon the write. It may still be committed, and without a session a retry could apply it twice.
-            client.pending_writes.remove(position);
-            return;
-        }
-
-        if let Answer::Redirect { leader, .. } = refusal {
-            client.target_node = to_node_index(*leader);
-        } else if position == 0 {
-            // Move to the next node only when the oldest pending write is refused. Otherwise several writes that were
-            // refused together would each advance the target.
-            client.target_node = (client.target_node + 1) % self.node_count;
-        }
-        client.mark_writes_for_resending();
-    }
-
-    fn on_read_refused(&mut self, client_index: usize, refusal: &Answer) {
-        if self.final_read != FinalRead::NotPending {
-            self.final_read = FinalRead::NeedsSending;
-        }
-
-        // Keep the target node while writes are pending. Only the replies to those writes may change it.
-        let client = &mut self.clients[client_index];
-        if client.pending_writes.is_empty() {
-            client.target_node = match refusal {
-                Answer::Redirect { leader, .. } => to_node_index(*leader),
-                _ => (client.target_node + 1) % self.node_count,
-            };
-        }
-    }
-
-    fn on_acknowledgement(&mut self, client_index: usize, number: u64, id: EntryId, checker: &Checker) -> CheckResult {
-        let first_id = *self.acknowledged.entry(number).or_insert(id);
-        if first_id != id {
-            return fail("acknowledged", format!("write {number} is acknowledged as {first_id}, and then as {id}"));
-        }
-        self.reads.complete_write(number, id);
-
-        let client = &mut self.clients[client_index];
-        // The write is not in the queue if the client has abandoned it, or if this reply is a duplicate.
-        let Some(position) = client.pending_writes.iter().position(|write| write.number == number) else {
-            return Ok(());
-        };
-        let Some(write) = client.pending_writes.remove(position) else { return Ok(()) };
-        if position == 0 {
-            client.waiting_since = self.now;
-        }
-
-        self.check_and_record_acked_write(write, id, checker)
-    }
-
-    /// Records and checks that the write was acknowledged as entry `id`.
-    pub fn check_and_record_acked_write(&mut self, write: PendingWrite, id: EntryId, checker: &Checker) -> CheckResult {
-        self.reads.complete_write(write.number, id);
-        if let Some(acked) = &mut self.acked_after_restore {
-            acked.push((id, write.command));
-            return Ok(());
-        }
-
-        checker.check_acknowledged_write(id, &write.command)?;
-        if id.index <= write.highest_observed_index {
-            let details = format!(
-                "{} was invoked after index {} was observed, but is entry {id}",
-                write.command.display_text(),
-                write.highest_observed_index
-            );
-            return fail("linearizable", details);
-        }
-        Ok(())
-    }
+fn random_node(node_count: usize, rng: &mut Random) -> usize {
+    rng.below(node_count as u64) as usize
 }
 
 /// Returns true if the reply has no result from the store: the request was refused, or its outcome is unknown.
 pub fn lacks_store_result(answer: &Answer) -> bool {
+    // `NotRefused` refuses a readmission: there is nothing to readmit.
     use ErrorCode::{Busy, CannotReadmit, NoLeader, NotRefused, Unconfirmed};
     match answer {
         Answer::Error { code, .. } => matches!(code, Busy | CannotReadmit | NoLeader | NotRefused | Unconfirmed),
