@@ -1,0 +1,79 @@
+//! Lets a production client find out which node leads, and whether a silent node is alive.
+//!
+//! A *probe* opens a new connection to a node and asks for its status. If the client's request is already late
+//! (`asks_disk`), the probe then also asks how long the node's current disk sync has taken. The production code in
+//! `Route` decides when to probe, and may keep the probe's connection for its requests.
+
+use super::{ClientEvent, Connection, SentRequest, Socket, UNNUMBERED};
+use crate::session::endpoints::{Probe, Probed};
+use crate::session::no_answer::{NoAnswer, NoAnswerKind};
+use crate::simulation::checker::{CheckResult, fail};
+use crate::simulation::profile::{between, from_production_time, to_production_time};
+use crate::simulation::world::World;
+use crate::wire::client::{Answer, NodeStatus, Request};
+
+pub(super) struct PendingProbe {
+    probe: Probe,
+    /// The first reply, which is kept until the second one arrives.
+    status: Option<NodeStatus>,
+}
+
+impl World {
+    /// Opens a new connection, and asks for the node's status.
+    pub(super) fn send_probe(&mut self, client_index: usize, probe: Probe) {
+        let cluster = self.profile.cluster();
+        let node = cluster
+            .members()
+            .position(|(_, address)| address == probe.address)
+            .expect("a probe must go to a node of the cluster");
+
+        let incarnation = self.nodes[node].incarnation;
+        let delay = between(&mut self.rng, self.profile.production_client_delay);
+        self.socket_count += 1;
+        let socket = Socket { id: self.socket_count, client: client_index, node, incarnation, delay };
+        self.send_probe_request(socket, Request::Status);
+
+        // `on_socket_failure` ignores this timeout if the probe has finished by then.
+        let timeout = from_production_time(probe.timeout());
+        self.schedule_client_event(timeout, ClientEvent::Failed { socket, kind: NoAnswerKind::Silent });
+        self.production_clients[client_index].probes.insert(socket.id, PendingProbe { probe, status: None });
+    }
+
+    fn send_probe_request(&mut self, socket: Socket, request: Request) {
+        let sent = SentRequest { socket, sequence_number: UNNUMBERED, request };
+        self.schedule_client_event(socket.delay, ClientEvent::Request(sent));
+    }
+
+    pub(super) fn on_probe_reply(&mut self, socket: Socket, mut answers: Vec<Answer>) -> CheckResult {
+        let Some(pending) = self.production_clients[socket.client].probes.get_mut(&socket.id) else { return Ok(()) };
+        let answer = answers.pop();
+        let earlier_status = pending.status.take();
+
+        match (answer, earlier_status) {
+            // The only reply.
+            (Some(Answer::Status(status)), _) if !pending.probe.asks_disk => {
+                let connection = Connection::new(socket);
+                self.finish_probe(socket, Ok(Probed { connection, status: *status, syncing: None }))
+            }
+            // The first of two replies.
+            (Some(Answer::Status(status)), _) => {
+                pending.status = Some(*status);
+                self.send_probe_request(socket, Request::Disk);
+                Ok(())
+            }
+            // The second of two replies.
+            (Some(Answer::Disk { syncing }), Some(status)) => {
+                let connection = Connection::new(socket);
+                self.finish_probe(socket, Ok(Probed { connection, status, syncing: Some(syncing) }))
+            }
+            (other, _) => fail("one answer", format!("unexpected reply to a probe: {other:?}")),
+        }
+    }
+
+    pub(super) fn finish_probe(&mut self, socket: Socket, result: Result<Probed<Connection>, NoAnswer>) -> CheckResult {
+        let client = &mut self.production_clients[socket.client];
+        let Some(pending) = client.probes.remove(&socket.id) else { return Ok(()) };
+        client.route.on_probe_result(to_production_time(self.now), &pending.probe, result);
+        self.advance_client(socket.client)
+    }
+}
