@@ -9,8 +9,8 @@
 //!
 //! # How to add a log for which `client verify` reported a false failure
 //!
-//! 1. Save it in `tests/nodes/logs`, and add it to the end of `RUNS`. It must be the complete output of one run. If the
-//!    failure came from the way the output was saved, add a row to `correct_logs/transformations.rs` instead.
+//! 1. Save it in `tests/nodes/logs`, and add it to the end of `SAVED_RUNS`. It must be the complete output of one run.
+//!    If the failure came from the way the output was saved, add a row to `correct_logs/transformations.rs` instead.
 //! 2. Check that `cargo test --lib correct_logs -- --include-ignored` fails, and then fix `src/tools/verify`.
 
 mod transformations;
@@ -18,26 +18,20 @@ mod transformations;
 use self::Expected::{NoViolation, Verified};
 use self::transformations::{TRANSFORMATIONS, Transformation, join_lines, node_name, strip_compose_prefix};
 use super::released::format_as_old_release;
+use crate::event::Event;
 use crate::event::mark::Mark;
 use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::verify::logs::{Hole, LogReader, Logs, Verdict, check_properties};
 
-/// The saved output of correct clusters:
-///
-/// 0. Default timers, with kills and pauses.
-/// 1. Three nodes on the loopback interface, with kills.
-/// 2. Five nodes on the loopback interface, with kills.
-/// 3. Nodes that take snapshots.
-/// 4. A node whose disk is replaced.
-/// 5. A node whose old disk is put back.
-const RUNS: [&str; 6] = [
-    include_str!("../nodes/logs/lab.log"),
-    include_str!("../nodes/logs/loopback.log"),
-    include_str!("../nodes/logs/five-nodes.log"),
-    include_str!("../nodes/logs/snapshots.log"),
-    include_str!("../nodes/logs/readmitted.log"),
-    include_str!("../nodes/logs/old-disk-put-back.log"),
+/// The saved output of correct clusters.
+const SAVED_RUNS: [&str; 6] = [
+    include_str!("../nodes/logs/lab.log"), // Default timers, with kills and pauses.
+    include_str!("../nodes/logs/loopback.log"), // Three nodes on one machine, with kills.
+    include_str!("../nodes/logs/five-nodes.log"), // Five nodes on one machine, with kills.
+    include_str!("../nodes/logs/snapshots.log"), // Nodes that take snapshots.
+    include_str!("../nodes/logs/readmitted.log"), // A node whose disk is replaced.
+    include_str!("../nodes/logs/old-disk-put-back.log"), // A node whose old disk is put back.
 ];
 /// The output of an old release (commit cbf6e5b). Its lines have no marks.
 const OLD_RELEASE_OUTPUT: &str = include_str!("../nodes/logs/released.log");
@@ -55,10 +49,10 @@ pub enum Expected {
 fn transformed_logs_show_no_violation() {
     let mut rng = Random::from_seed(1);
     for (index, transformation) in TRANSFORMATIONS.into_iter().enumerate() {
-        let run_index = index % RUNS.len();
+        let run_index = index % SAVED_RUNS.len();
         check_transformation(&[run_index], transformation, &mut rng);
         if index % 4 == 0 {
-            let next_run_index = (index + 1) % RUNS.len();
+            let next_run_index = (index + 1) % SAVED_RUNS.len();
             check_transformation(&[run_index, next_run_index], transformation, &mut rng);
         }
     }
@@ -69,12 +63,15 @@ fn transformed_logs_show_no_violation() {
 #[test]
 #[ignore = "long"]
 fn transformed_logs_show_no_violation_for_all_runs() {
-    for seed in 2..2 + case_count(2) {
+    // The previous test uses seed 1.
+    let first_seed = 2;
+    let pairs_of_runs = [[0, 1], [1, 4], [5, 2], [3, 0]];
+    for seed in first_seed..first_seed + case_count(2) {
         let mut rng = Random::from_seed(seed);
         println!("seed {seed}");
-        let pair_of_runs = [[0, 1], [1, 4], [5, 2], [3, 0]][seed as usize % 4];
+        let pair_of_runs = pairs_of_runs[seed as usize % pairs_of_runs.len()];
         for transformation in TRANSFORMATIONS {
-            for run_index in 0..RUNS.len() {
+            for run_index in 0..SAVED_RUNS.len() {
                 check_transformation(&[run_index], transformation, &mut rng);
             }
             check_transformation(&pair_of_runs, transformation, &mut rng);
@@ -82,13 +79,13 @@ fn transformed_logs_show_no_violation_for_all_runs() {
     }
 }
 
-/// Concatenates the selected `RUNS`, transforms the text, and verifies the result. The checker must separate the runs
-/// by their disk ids, regardless of their timestamps.
+/// Concatenates the selected `SAVED_RUNS`, transforms the text, and verifies the result. The checker must tell the runs
+/// apart regardless of their timestamps, by the ids of the data directories that the START lines show.
 fn check_transformation(run_indexes: &[usize], transformation: Transformation, rng: &mut Random) {
     let (label, expected, transform) = transformation;
     let label = format!("runs {run_indexes:?}, {label}");
-    let lines: Vec<&str> = run_indexes.iter().flat_map(|run_index| node_lines(RUNS[*run_index])).collect();
-    let runs = assert_verifies(&transform(&lines, rng), expected, &label);
+    let lines: Vec<&str> = run_indexes.iter().flat_map(|run_index| node_lines(SAVED_RUNS[*run_index])).collect();
+    let runs = assert_result(&transform(&lines, rng), expected, &label);
 
     if expected == Verified {
         assert!(runs.len() == run_indexes.len(), "{label}: found {} runs", runs.len());
@@ -97,12 +94,13 @@ fn check_transformation(run_indexes: &[usize], transformation: Transformation, r
     }
 }
 
-/// The text that `client columns --raw` prints must have as many lines as its input, including those that do not parse.
+/// A reader can keep the text that it has read, so that `client columns --raw` can print it for the user to save.
+/// Reading that text again must give the same counts, so it must include even the lines that do not parse.
 #[test]
 fn saved_text_gives_the_same_result() {
     let mut rng = Random::from_seed(4);
     for (index, (label, _, transform)) in TRANSFORMATIONS.into_iter().enumerate() {
-        let files = transform(&node_lines(RUNS[index % RUNS.len()]), &mut rng);
+        let files = transform(&node_lines(SAVED_RUNS[index % SAVED_RUNS.len()]), &mut rng);
         let (logs, text) = read_files(LogReader::keeping_text(), &files).finish_with_text();
         let reread_logs = read_files(LogReader::new(), &[text]).finish();
         assert_eq!(LineCounts::of(&reread_logs), LineCounts::of(&logs), "{label}");
@@ -118,9 +116,11 @@ struct LineCounts {
 
 impl LineCounts {
     fn of(logs: &Logs) -> LineCounts {
+        // A damaged line may still have parsed. Then there is a parsed line at the same place in the input.
+        let has_parsed_line = |hole: &Hole| logs.lines.iter().any(|line| line.place == hole.place());
         let damaged = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. } | Hole::CutOff { .. }));
-        let unparsed = damaged.filter(|hole| logs.lines.iter().all(|line| line.place != hole.place()));
-        LineCounts { is_complete: is_complete(logs), parsed: logs.lines.len(), unparsed: unparsed.count() }
+        let unparsed = damaged.filter(|hole| !has_parsed_line(hole)).count();
+        LineCounts { is_complete: is_complete(logs), parsed: logs.lines.len(), unparsed }
     }
 }
 
@@ -128,10 +128,10 @@ impl LineCounts {
 /// line of a process, whose loss cannot be detected.
 #[test]
 fn missing_line_is_reported_with_its_line_number() {
-    let lines = node_lines(RUNS[0]);
+    let lines = node_lines(SAVED_RUNS[0]);
     for (line_index, line) in lines.iter().enumerate() {
         let text = join_lines(&[&lines[..line_index], &lines[line_index + 1..]].concat());
-        let runs = assert_verifies(&[text], NoViolation, line);
+        let runs = assert_result(&[text], NoViolation, line);
         let mut missing_ranges = Vec::new();
         for hole in &runs[0].holes {
             let Hole::Missing { first, last, .. } = hole else { panic!("{line}: {hole:?}") };
@@ -149,33 +149,38 @@ fn missing_line_is_reported_with_its_line_number() {
 #[test]
 fn output_of_old_release_passes() {
     let lines = node_lines(OLD_RELEASE_OUTPUT);
-    let runs = assert_verifies(&[OLD_RELEASE_OUTPUT.to_owned()], Verified, "old release");
+    let runs = assert_result(&[OLD_RELEASE_OUTPUT.to_owned()], Verified, "old release");
     assert_eq!((runs.len(), runs[0].lines.len()), (1, lines.len()));
 }
 
 #[test]
 fn output_converted_to_old_format_passes() {
-    for run in RUNS {
-        let events = run.lines().filter_map(|line| Mark::strip(strip_compose_prefix(line)).parse().ok());
+    for run in SAVED_RUNS {
+        let events = run.lines().filter_map(|line| Mark::strip(strip_compose_prefix(line)).parse::<Event>().ok());
         let text: String = events.map(|event| format_as_old_release(&event)).collect();
         assert_eq!(text.lines().count(), node_lines(run).len());
-        assert_verifies(&[text], Verified, "converted to the old format");
+        assert_result(&[text], Verified, "converted to the old format");
     }
 }
 
+/// The old output has no marks, so this test requires only `NoViolation`, whatever the transformation expects.
 #[test]
 fn transformed_output_of_old_release_shows_no_violation() {
     let lines = node_lines(OLD_RELEASE_OUTPUT);
     let mut rng = Random::from_seed(3);
-    for (label, _, transform) in TRANSFORMATIONS.iter().filter(|(label, ..)| !label.contains("clock")) {
-        assert_verifies(&transform(&lines, &mut rng), NoViolation, &format!("old release, {label}"));
+    for (label, _, transform) in TRANSFORMATIONS {
+        // These transformations add marks, so their result would no longer be in the old format.
+        if label.contains("clock") {
+            continue;
+        }
+        assert_result(&transform(&lines, &mut rng), NoViolation, &format!("old release, {label}"));
     }
 }
 
-/// Asserts that the reader finds every line of `RUNS[0]` in `text`, which is a reformatted copy of that run.
+/// Asserts that the reader finds every line of `SAVED_RUNS[0]` in `text`, which is a reformatted copy of that run.
 #[track_caller]
 fn assert_reads_all_lines(text: &[u8], label: &str) {
-    let line_count = node_lines(RUNS[0]).len();
+    let line_count = node_lines(SAVED_RUNS[0]).len();
     let mut reader = LogReader::new();
     reader.read("run.log", text).unwrap();
     let logs = reader.finish();
@@ -188,7 +193,7 @@ fn assert_reads_all_lines(text: &[u8], label: &str) {
 
 #[test]
 fn reader_accepts_utf16_bom_and_crlf() {
-    let run = RUNS[0];
+    let run = SAVED_RUNS[0];
     let utf16_le: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     let utf16_be: Vec<u8> = format!("\u{feff}{run}").encode_utf16().flat_map(u16::to_be_bytes).collect();
     assert_reads_all_lines(&utf16_le, "UTF-16LE");
@@ -199,7 +204,7 @@ fn reader_accepts_utf16_bom_and_crlf() {
 
 #[test]
 fn reader_skips_line_prefixes_and_colours() {
-    let run = RUNS[0];
+    let run = SAVED_RUNS[0];
     for prefix in [
         "    ",
         "12:",
@@ -222,9 +227,10 @@ fn reader_skips_line_prefixes_and_colours() {
     }
 }
 
+/// Docker stores the line `text` as `{"log":"text\n","stream":"stdout"}`, with a few more fields.
 #[test]
 fn reader_accepts_docker_json_log_format() {
-    let run = RUNS[0];
+    let run = SAVED_RUNS[0];
     let to_json_line = |line: &str| {
         format!("{{\"log\":\"{}\\n\",\"stream\":\"stdout\"}}\n", line.replace('\\', "\\\\").replace('"', "\\\""))
     };
@@ -235,12 +241,14 @@ fn reader_accepts_docker_json_log_format() {
 /// Checks the files as one call of `client verify` would. Returns the parsed output of each cluster run that they
 /// contain, or an error if the result is not `expected`.
 pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {
-    let runs = read_files(LogReader::new(), files).finish().split();
+    let all_output = read_files(LogReader::new(), files).finish();
+    let runs = all_output.split();
     for logs in &runs {
         let result = check_properties(logs);
+        let has_no_violation = result.holds();
         let is_expected = match expected {
-            Verified => result.holds() && is_complete(logs) && result.inconclusive().count() == 0,
-            NoViolation => result.holds(),
+            Verified => has_no_violation && is_complete(logs) && result.inconclusive().count() == 0,
+            NoViolation => has_no_violation,
         };
         if !is_expected {
             let unverified_or_violated: Vec<_> =
@@ -251,8 +259,9 @@ pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, S
     Ok(runs)
 }
 
+/// Like [`verify_files`], but panics instead of returning an error.
 #[track_caller]
-fn assert_verifies(files: &[String], expected: Expected, label: &str) -> Vec<Logs> {
+fn assert_result(files: &[String], expected: Expected, label: &str) -> Vec<Logs> {
     verify_files(files, expected).unwrap_or_else(|error| panic!("{label}: {error}"))
 }
 

@@ -6,9 +6,7 @@
 //!
 //! The simulator damages a batch only if the node can detect the damage and the cluster can repair it. So the
 //! `committed` file must name the last entry of the batch, the batch must contain no vote, and all other disks must be
-//! intact.
-//!
-//! `tests/nodes/missing_entry.rs` tests such damage with real processes.
+//! intact. `with_damaged_last_batch` tests the first two conditions, and `are_ready_for_disk_loss` the third.
 
 use std::ops::RangeInclusive;
 
@@ -36,12 +34,14 @@ pub fn run(seed: u64, options: RunOptions) -> Outcome {
     let mut rng = Random::from_seed(seed);
     let mut profile = Profile::generate(&mut rng);
 
-    // Faults are picked uniformly from the list, so repeating a fault makes it more likely. `DamageLastBatch` gets one
-    // more slot than all the original faults together.
+    // Faults are picked uniformly from the list, so repeating a fault makes it more likely. `DamageLastBatch` becomes
+    // a bit more likely than all the original faults together, and `DamageCommittedFile` about a third as likely.
     let weight = profile.faults.len() + 1;
     profile.faults.extend(vec![Fault::DamageLastBatch; weight]);
     profile.faults.extend(vec![Fault::DamageCommittedFile; weight.div_ceil(3)]);
-    profile.transient_error_rate = pick(&mut rng, &[0, 0, 100, 700]);
+
+    let errors_per_mille = [0, 0, 100, 700];
+    profile.transient_error_rate = pick(&mut rng, &errors_per_mille);
 
     let world = World::with_profile(rng, profile, options.mutant, options.check_mode, Trace::new(options.verbose));
     run_with_liveness_check(seed, options, world)
@@ -74,7 +74,8 @@ impl World {
     /// crashes all other nodes, so that the lost entries must survive an election.
     pub fn damage_last_batch(&mut self) -> CheckResult {
         let all_nodes: Vec<usize> = (0..self.nodes.len()).collect();
-        if all_nodes.len() == 1 || !self.are_ready_for_disk_loss(&all_nodes) {
+        let can_cluster_repair_one_disk = all_nodes.len() > 1 && self.are_ready_for_disk_loss(&all_nodes);
+        if !can_cluster_repair_one_disk {
             return Ok(());
         }
 
@@ -100,13 +101,12 @@ impl World {
         Ok(())
     }
 
-    /// Returns true if the nodes in `node_indexes` can recover all their lost committed entries without outside help.
-    /// Each lost entry must still be on the disk of some node in the group. Otherwise the group must not be able to
-    /// elect a leader by itself.
+    /// Returns true if each committed entry that a node in `node_indexes` has lost is still on the disk of another node
+    /// in that group. If not, the group cannot be expected to make progress without the other nodes.
     pub fn can_repair_each_other(&self, node_indexes: &[usize]) -> bool {
         let disks: Vec<&SimDisk> = node_indexes.iter().map(|node_index| &self.disks[*node_index]).collect();
         let is_on_some_disk = |id: EntryId| {
-            // The entries before a log's base are in the snapshot.
+            // A log's *base* is the last entry of the snapshot that precedes it.
             disks.iter().any(|disk| disk.durable.has(id) || disk.durable.base.index > id.index)
         };
         disks.iter().filter_map(|disk| disk.missing_committed_entry()).all(is_on_some_disk)
@@ -130,6 +130,7 @@ pub struct Damage {
 impl Damage {
     /// Compares the node's disk before and after the damage.
     fn new(node: NodeId, before: &SimDisk, after: &SimDisk, last_lost: EntryId) -> Damage {
+        // The entries begin after the snapshot. If that ends at index 4 and two entries are kept, 7 is the first lost.
         let kept_count = before.durable.entries.iter().take_while(|entry| after.durable.has(entry.id)).count();
         let first_lost_index = before.durable.base.index + kept_count as Index + 1;
         Damage {
@@ -142,41 +143,66 @@ impl Damage {
         }
     }
 
-    /// Returns true if the ERROR line with this `text` reports this loss. The damaged node reports a missing committed
-    /// entry. A leader reports that the damaged node no longer has an entry that it acknowledged.
-    pub fn excuses_error(&self, node: NodeId, text: &str) -> bool {
-        if node == self.node && text.starts_with(&format!("committed entry {} is missing", self.last_lost)) {
+    /// Returns true if the ERROR line that `reporter` prints with this `text` is about this loss. Entry ids are written
+    /// as `index@term`. The two possible lines begin like this:
+    ///
+    /// - from the damaged node: `committed entry 9@2 is missing`
+    /// - from a leader: `node_3 acknowledged 8@2 but no longer has it`
+    pub fn excuses_error(&self, reporter: NodeId, text: &str) -> bool {
+        if reporter == self.node && text.starts_with(&format!("committed entry {} is missing", self.last_lost)) {
             return true;
         }
         self.lost_indexes.clone().any(|index| text.starts_with(&format!("{} acknowledged {index}@", self.node)))
     }
 
-    /// Returns true if this loss explains the violation. There are two cases: the node restarts before it has received
-    /// all lost entries again, or a leader has counted one of the lost entries towards a majority.
+    /// Returns true if this loss explains the violation.
     pub fn excuses_violation(&self, violation: &Violation) -> bool {
-        let Event { node, term, fact, .. } = &*violation.event;
-        match (&violation.property, fact) {
-            (Property::KeptOnDisk, EventKind::Start { disk, last, .. }) => {
-                let is_damaged_disk = *node == self.node && *disk == Some(self.disk);
-                let is_unrepaired = *last == self.last_kept || self.lost_indexes.contains(&(last.index + 1));
-                let is_about_log = violation.why.contains("restarted with a log");
-                is_damaged_disk && *term >= self.term && is_unrepaired && is_about_log
-            }
-            (Property::CommitByMajority, EventKind::Replicated { on, last, .. }) => {
-                *on == self.node && *term <= self.term && self.lost_indexes.contains(&last.index)
-            }
+        match violation.property {
+            Property::KeptOnDisk => self.is_restart_before_repair(violation),
+            Property::CommitByMajority => self.is_count_of_lost_entry(&violation.event),
             _ => false,
         }
+    }
+
+    /// Returns true if the damaged node has restarted before it received all lost entries again.
+    fn is_restart_before_repair(&self, violation: &Violation) -> bool {
+        let event = &violation.event;
+        let EventKind::Start { disk, last: log_end, .. } = &event.fact else { return false };
+        let is_damaged_disk = event.node == self.node && *disk == Some(self.disk);
+        let is_after_damage = event.term >= self.term;
+
+        // If entries 7 to 9 are lost, a log that ends at 6, 7 or 8 still lacks the next one. Right after the damage,
+        // the log may also end elsewhere: any entries that the lost batch had overwritten are back.
+        let lacks_next_entry = self.lost_indexes.contains(&(log_end.index + 1));
+        let is_unrepaired = lacks_next_entry || *log_end == self.last_kept;
+
+        // Excuse "restarted with a log that ends at …", but not, for example, a forgotten term.
+        let is_about_log = violation.why.contains("restarted with a log");
+        is_damaged_disk && is_after_damage && is_unrepaired && is_about_log
+    }
+
+    /// Returns true if a leader has counted one of the lost entries on the damaged node towards a majority.
+    fn is_count_of_lost_entry(&self, event: &Event) -> bool {
+        let EventKind::Replicated { on: counted_node, last, .. } = &event.fact else { return false };
+
+        // The node has acknowledged the lost copy before the damage, and so not in any later term.
+        *counted_node == self.node && event.term <= self.term && self.lost_indexes.contains(&last.index)
     }
 }
 
 impl SimDisk {
-    /// Reads the `committed` file at startup, with the production parser. `mutant` is the deliberate bug of this run.
+    /// Loads the `committed` file at startup with the production parser, and keeps the result in `saved_commit`.
+    /// Returns the id and checksum of the committed entry, if any. `mutant` is the deliberate bug of this run.
     pub fn read_committed_file(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
+        // The new process knows nothing of what the old one failed to write.
         self.failed_commit_save = None;
-        let mut bytes = match &self.damaged_committed_file {
-            Some(damaged_bytes) => damaged_bytes.clone(),
-            None => committed::encode(self.saved_commit?).into_bytes(),
+
+        let mut bytes = if let Some(damaged_bytes) = &self.damaged_committed_file {
+            damaged_bytes.clone()
+        } else if let Some(saved_commit) = self.saved_commit {
+            committed::encode(saved_commit).into_bytes()
+        } else {
+            return None;
         };
 
         match mutant {

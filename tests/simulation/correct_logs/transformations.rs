@@ -1,7 +1,13 @@
 //! The ways in which users save and reformat the nodes' log output before they pass it to `client verify`.
 //!
-//! A line begins with a time and the node's name, and may have a prefix from Docker Compose before that. It ends with
-//! a *mark*: its line number and a checksum. A node prints a START line whenever its process starts.
+//! This is a line of that output, shortened. Its columns are the time, the node, the term, the role and the topic:
+//!
+//! ```text
+//! node_1  | 07:51:43.572 node_1 t0  FOLLOWER  PEER       node_3 connected: 127.0.0.1:21003 #2kqhp
+//! ```
+//!
+//! Docker Compose has added the prefix up to `|`. The last word is the *mark*: a line number and a checksum. A node
+//! prints a line with the topic START whenever its process starts.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +18,18 @@ use crate::simulation::marks::add_marks;
 use crate::simulation::profile::pick;
 use crate::text::random::Random;
 
-/// Turns the lines of a run into the contents of one or more files, as a user's tools might.
-type Transform = fn(&[&str], &mut Random) -> Vec<String>;
+/// The contents of one or more files. Each string is a whole file.
+type Files = Vec<String>;
 
-/// A label, the expected result, and the function. Labels such as `tac` name a shell command.
+/// Turns the lines of a run into files, as a user's tools might.
+type Transform = fn(&[&str], &mut Random) -> Files;
+
+/// A label, the expected result, and the function. Labels such as `tac` name a shell command. With `Verified`, the
+/// checker must still verify every property. With `NoViolation`, it only must not report a violation.
 pub type Transformation = (&'static str, Expected, Transform);
 
 pub const TRANSFORMATIONS: [Transformation; 42] = [
+    // Lines are repeated, reordered or spread over files.
     ("unchanged", Verified, |lines, _| vec![join_lines(lines)]),
     ("cat twice", Verified, |lines, _| vec![join_lines(&[lines, lines].concat())]),
     ("the same file twice", Verified, |lines, _| vec![join_lines(lines), join_lines(lines)]),
@@ -30,6 +41,7 @@ pub const TRANSFORMATIONS: [Transformation; 42] = [
     ("shuf", Verified, |lines, rng| vec![join_lines(&shuffled(lines.to_vec(), rng))]),
     ("a file for each node", Verified, |lines, rng| shuffled(group_into_files(lines, |_, line| node_name(line)), rng)),
     ("a file for each process", Verified, split_by_process),
+    // Lines are reformatted.
     ("wrapped", Verified, |lines, rng| vec![wrap_lines(lines, random_width(rng), TrailingSpaces::Remove)]),
     ("wrapped, with trailing spaces", Verified, |lines, rng| {
         vec![wrap_lines(lines, random_width(rng), TrailingSpaces::Keep)]
@@ -46,20 +58,24 @@ pub const TRANSFORMATIONS: [Transformation; 42] = [
         map_lines(lines, |line| format!("23:59:59.999 {} | {}", node_name(line), strip_compose_prefix(line)))
     }),
     ("ellipses in a pipe of PowerShell 5", Verified, |lines, _| {
+        // The node prints `…` where it shortens a string or a list. The pipe turns each of its three bytes into `?`.
         map_lines(lines, |line| line.replace("\"… ", "\"??? ").replace(" … ", " ??? "))
     }),
     ("email quoting", Verified, |lines, _| map_lines(lines, |line| format!("> {line}"))),
+    // Clocks are wrong.
     ("a clock 2 h ahead after a START line", Verified, |lines, rng| shift_clock_after_start(lines, 2, rng)),
     ("a clock 22 h ahead after a START line", Verified, |lines, rng| shift_clock_after_start(lines, 22, rng)),
     ("a clock 1 h ahead for a while", Verified, shift_clock_for_a_while),
     ("all clocks set back by 1 h", Verified, |lines, rng| {
         let first_index = random_index(lines, rng);
+        // Setting the earlier lines ahead gives the same jump as setting the later ones back.
         shift_clock(lines, 1, |line_index, _| line_index < first_index)
     }),
     ("a clock that jumps, sorted by time", Verified, |lines, rng| {
         let text = shift_clock_after_start(lines, 1, rng).concat();
         sort_from_column(&text.lines().collect::<Vec<_>>(), 1)
     }),
+    // Lines are damaged.
     ("wrong code page", NoViolation, |lines, _| {
         map_lines(lines, |line| line.bytes().map(|byte| if byte < 128 { char::from(byte) } else { '╨' }).collect())
     }),
@@ -69,6 +85,7 @@ pub const TRANSFORMATIONS: [Transformation; 42] = [
         map_lines(lines, |line| line.chars().take(width).collect())
     }),
     ("without marks", NoViolation, |lines, _| map_lines(lines, |line| Mark::strip(line).to_owned())),
+    // Lines are lost.
     ("consecutive lines lost", NoViolation, |lines, rng| {
         let first_index = random_index(lines, rng);
         let end = (first_index + 1 + rng.below(10) as usize).min(lines.len());
@@ -86,7 +103,11 @@ pub const TRANSFORMATIONS: [Transformation; 42] = [
         let loss_one_in = 2 + rng.below(100);
         filter_lines(lines, |_| !rng.one_in(loss_one_in))
     }),
-    ("one file per process, one file lost", NoViolation, |lines, rng| split_by_process(lines, rng).split_off(1)),
+    ("one file per process, one file lost", NoViolation, |lines, rng| {
+        let mut shuffled_files = split_by_process(lines, rng);
+        shuffled_files.remove(0);
+        shuffled_files
+    }),
     ("head", NoViolation, |lines, rng| vec![join_lines(&lines[..random_index(lines, rng)])]),
     ("tail", NoViolation, |lines, rng| vec![join_lines(&lines[random_index(lines, rng)..])]),
     ("grep", NoViolation, |lines, rng| {
@@ -107,11 +128,11 @@ pub fn join_lines(lines: &[&str]) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-fn map_lines(lines: &[&str], change: impl Fn(&str) -> String) -> Vec<String> {
+fn map_lines(lines: &[&str], change: impl Fn(&str) -> String) -> Files {
     vec![lines.iter().map(|line| change(line) + "\n").collect()]
 }
 
-fn filter_lines(lines: &[&str], mut keep: impl FnMut(&str) -> bool) -> Vec<String> {
+fn filter_lines(lines: &[&str], mut keep: impl FnMut(&str) -> bool) -> Files {
     vec![join_lines(&lines.iter().copied().filter(|line| keep(line)).collect::<Vec<_>>())]
 }
 
@@ -120,19 +141,20 @@ pub fn strip_compose_prefix(line: &str) -> &str {
     line.split_once("| ").map_or(line, |(_, rest)| rest)
 }
 
-/// Returns the node's name, such as `node_1`, which follows a timestamp such as `23:59:59.999`.
 pub fn node_name(line: &str) -> String {
-    strip_compose_prefix(line)[13..19].to_owned()
+    let start = "23:59:59.999 ".len();
+    let end = start + "node_1".len();
+    strip_compose_prefix(line)[start..end].to_owned()
 }
 
-fn sort_lines(lines: &[&str]) -> Vec<String> {
+fn sort_lines(lines: &[&str]) -> Files {
     let mut lines = lines.to_vec();
     lines.sort();
     vec![join_lines(&lines)]
 }
 
 /// Sorts like `sort -k COLUMN`, ignoring the Compose prefix. The first column has number 1.
-fn sort_from_column(lines: &[&str], column: usize) -> Vec<String> {
+fn sort_from_column(lines: &[&str], column: usize) -> Files {
     let mut lines = lines.to_vec();
     lines.sort_by_key(|line| {
         let words: Vec<&str> = strip_compose_prefix(line).split_whitespace().skip(column - 1).collect();
@@ -142,7 +164,7 @@ fn sort_from_column(lines: &[&str], column: usize) -> Vec<String> {
 }
 
 /// Returns one file per distinct `key`, sorted by key.
-fn group_into_files(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<String> {
+fn group_into_files(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Files {
     let mut files: BTreeMap<String, String> = BTreeMap::new();
     for (line_index, line) in lines.iter().enumerate() {
         files.entry(key(line_index, line)).or_default().push_str(&format!("{line}\n"));
@@ -151,7 +173,8 @@ fn group_into_files(lines: &[&str], key: impl Fn(usize, &str) -> String) -> Vec<
 }
 
 /// Returns one file per process, in random order.
-fn split_by_process(lines: &[&str], rng: &mut Random) -> Vec<String> {
+fn split_by_process(lines: &[&str], rng: &mut Random) -> Files {
+    // A process is named by its node and that node's number of START lines so far, such as `node_1 2`.
     let process_name = |line_index: usize, line: &str| {
         let node = node_name(line);
         let starts = lines[..=line_index].iter().filter(|other| other.contains(" START ") && node_name(other) == node);
@@ -181,8 +204,8 @@ fn wrap_lines(lines: &[&str], width: usize, trailing_spaces: TrailingSpaces) -> 
     text
 }
 
-/// At ten random places, either inserts a line break, or replaces the rest of the line with one.
-fn truncate_or_split_random_lines(lines: &[&str], rng: &mut Random) -> Vec<String> {
+/// At ten random places, inserts a line break. In half of the cases, also deletes the rest of that line.
+fn truncate_or_split_random_lines(lines: &[&str], rng: &mut Random) -> Files {
     let mut text = join_lines(lines);
     for _ in 0..10 {
         let mut offset = rng.below(text.len() as u64) as usize;
@@ -198,7 +221,7 @@ fn truncate_or_split_random_lines(lines: &[&str], rng: &mut Random) -> Vec<Strin
 
 /// Drops `count` consecutive lines of one node, as docker-compose 1.29 sometimes does. The line at `first_index`
 /// selects the node, and is the first to be dropped.
-fn drop_node_lines(lines: &[&str], first_index: usize, count: usize) -> Vec<String> {
+fn drop_node_lines(lines: &[&str], first_index: usize, count: usize) -> Files {
     let target_node = node_name(lines[first_index]);
     let mut kept_lines = lines[..first_index].to_vec();
     let mut dropped_count = 0;
@@ -213,22 +236,23 @@ fn drop_node_lines(lines: &[&str], first_index: usize, count: usize) -> Vec<Stri
 }
 
 /// Sets one node's clock one hour ahead, within a random range of lines.
-fn shift_clock_for_a_while(lines: &[&str], rng: &mut Random) -> Vec<String> {
+fn shift_clock_for_a_while(lines: &[&str], rng: &mut Random) -> Files {
     let first_index = random_index(lines, rng);
-    let end = first_index + random_index(lines, rng);
+    let length = random_index(lines, rng);
+    let end = first_index + length;
     shift_clock(lines, 1, |line_index, line| {
         (first_index..end).contains(&line_index) && node_name(line) == node_name(lines[first_index])
     })
 }
 
 /// Sets one node's clock ahead, beginning at a random START line.
-fn shift_clock_after_start(lines: &[&str], hours: u64, rng: &mut Random) -> Vec<String> {
+fn shift_clock_after_start(lines: &[&str], hours: u64, rng: &mut Random) -> Files {
     let start = random_start_line(lines, rng);
     shift_clock(lines, hours, |line_index, line| line_index >= start && node_name(line) == node_name(lines[start]))
 }
 
 /// Adds `hours` to the timestamps of the lines that `is_ahead` selects, and recomputes the marks.
-fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Vec<String> {
+fn shift_clock(lines: &[&str], hours: u64, is_ahead: impl Fn(usize, &str) -> bool) -> Files {
     let mut text = String::new();
     for (line_index, line) in lines.iter().enumerate() {
         let (hour, rest) = strip_compose_prefix(line).split_once(':').unwrap();
