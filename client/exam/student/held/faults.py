@@ -22,8 +22,10 @@ def dumps(params: Any, *args: Any, **kwargs: Any) -> str:
 
     # The server encodes a fault while it handles the exception, so the traceback is still available.
     _, _, trace = sys.exc_info()
-    for frame, line in reversed(list(traceback.walk_tb(trace))):
-        module = sys.modules.get(frame.f_globals.get('__name__', ''))
+    outermost_first = list(traceback.walk_tb(trace))
+    for frame, line in reversed(outermost_first):
+        module_name = frame.f_globals.get('__name__', '')
+        module = sys.modules.get(module_name)
         if module and is_student_module(module):
             comment = f'<!-- raised in line {line}, in {frame.f_code.co_name} -->'
             return text.replace('<fault>', comment + '<fault>', 1)
@@ -31,5 +33,5 @@ def dumps(params: Any, *args: Any, **kwargs: Any) -> str:
 
 
 def begin() -> None:
-    """Replaces the function with which the server encodes its responses."""
+    """Replaces `xmlrpc.server.dumps`, with which the server encodes its responses."""
     put(xmlrpc.server, dumps=dumps)

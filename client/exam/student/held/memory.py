@@ -1,4 +1,6 @@
-"""Answers the controller's question whether this node still has a string, in its objects or in its files.
+"""Finds out whether this node has stored a log entry, which is a string.
+
+The assignment has no call for reading the log. So this module searches the node's objects and files for the string.
 
 The *controller* is the Rust program that runs the student's nodes. It sends `has LENGTH` followed by the string, and
 the answer is `has 1` or `has 0`. Each node runs a copy of the student's file in its own *home folder*. The environment
@@ -6,6 +8,9 @@ variable HELD_FILE is the path of that copy, and HELD_BESIDE is the folder of th
 
 The search begins at the student's modules and at the variables of all threads, and follows `gc.get_referents`.
 `gc.get_objects` would omit dicts and tuples that hold only strings.
+
+The search avoids running the student's code. It therefore uses `type(value)` and `dict.keys(value)`, because a class
+can override what `isinstance` and `value.keys()` return.
 """
 import gc
 import io
@@ -15,7 +20,7 @@ import os
 import stat
 import sys
 from types import FunctionType, ModuleType
-from typing import Any, Iterator, List, Set
+from typing import Any, Dict, Iterator, List, Set
 
 from held.control import control
 
@@ -31,19 +36,27 @@ def answer(length: int) -> None:
     gc.disable()
 
     data = control.data(length)
-    is_found = memory_has(data) or any(file_has(path, data) for path in files_to_search())
+
+    # Visit all objects first, so that every open file is flushed before the files are searched.
+    contents = []
+    for value in reachable_objects():
+        flush_if_file(value)
+        contents.append(own_content(value))
+
+    is_in_memory = any_contains(contents, data)
+    is_found = is_in_memory or any(file_has(path, data) for path in files_to_search())
     control.say('has', int(is_found))
 
     if was_gc_enabled:
         gc.enable()
 
 
-def memory_has(data: bytes) -> bool:
-    """Whether an object has this UTF-8 text, also as a part of a longer one. Also flushes the open files."""
+def any_contains(contents: List[Any], data: bytes) -> bool:
+    """Whether one of the results of `own_content` has this UTF-8 text, also as a part of a longer one."""
     text = data.decode()
-    # Visit all objects before comparing, so that the files are flushed whether or not the text is in memory.
-    contents = [content for content in map(read_or_flush, reachable_objects()) if content is not None]
     for content in contents:
+        if content is None:
+            continue
         wanted = text if isinstance(content, str) else data
         if wanted in content:
             return True
@@ -51,24 +64,26 @@ def memory_has(data: bytes) -> bool:
 
 
 def reachable_objects() -> Iterator[Any]:
-    """All objects that the student's code can reach without other modules' global variables."""
+    """All objects that are reachable from the student's modules and variables. Library modules are not entered."""
+    todo: List[Any] = []
+    excluded_ids = {id(control)}
     modules = [module for module in sys.modules.values() if issubclass(type(module), ModuleType)]
-    skipped_ids = {id(control)}
     for module in modules:
-        if not is_student_module(module):
-            skipped_ids.update([id(module), id(vars(module))])
+        if is_student_module(module):
+            todo.append(module)
+        else:
+            excluded_ids.update([id(module), id(vars(module))])
+    todo += thread_variables()
 
-    todo: List[Any] = [*modules, *thread_variables()]
-    # Keeps each visited object alive, so that no other one gets the same ID.
-    visited = []
+    # By ID. This also keeps each visited object alive, so that no other one gets the same ID.
+    visited: Dict[int, Any] = {}
     while todo:
         value = todo.pop()
-        if id(value) in skipped_ids:
+        if id(value) in excluded_ids or id(value) in visited:
             continue
-        skipped_ids.add(id(value))
-        visited.append(value)
+        visited[id(value)] = value
         if type(value) in (type, FunctionType, ModuleType):
-            skipped_ids.add(id(value.__doc__))  # a docstring may have the string as an example
+            excluded_ids.add(id(value.__doc__))     # a docstring may have the string as an example
 
         yield value
         todo += gc.get_referents(value)
@@ -80,7 +95,8 @@ def is_student_module(module: ModuleType) -> bool:
     """Whether the student has written this module. Python itself may be installed beside the student's file."""
     path = str(vars(module).get('__file__'))
     standard_library = os.path.dirname(os.__file__)
-    is_installed = path.startswith((HELD_FOLDER, standard_library)) or '-packages/' in path
+    is_package = '-packages/' in path       # site-packages or dist-packages
+    is_installed = is_package or path.startswith((HELD_FOLDER, standard_library))
 
     student_folders = [os.path.dirname(os.environ['HELD_FILE']), os.environ['HELD_BESIDE']]
     # Joining with '' adds a trailing slash.
@@ -89,6 +105,7 @@ def is_student_module(module: ModuleType) -> bool:
 
 def thread_variables() -> Iterator[Any]:
     """The local variables of all threads, except those of the functions in this package."""
+    # Here and below, `getattr` keeps the linters from objecting to a private name.
     for frame in getattr(sys, '_current_frames')().values():
         while frame:
             # At the top level of a module, the locals are its globals.
@@ -97,17 +114,26 @@ def thread_variables() -> Iterator[Any]:
             frame = frame.f_back
 
 
-def read_or_flush(value: Any) -> Any:
-    """Returns the text or the bytes that this object holds itself, or None. Flushes it if it is an open file."""
+def flush_if_file(value: Any) -> None:
+    """Flushes the object if it is an open, regular file."""
     kind = type(value)
+    if kind not in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
+        return
     try:
-        if kind in (io.StringIO, io.BytesIO):
-            return value.getvalue()
-        if kind in (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom):
-            if stat.S_ISREG(os.fstat(value.fileno()).st_mode):
-                value.flush()
+        if stat.S_ISREG(os.fstat(value.fileno()).st_mode):
+            value.flush()
     except (OSError, ValueError):               # it is closed
         pass
+
+
+def own_content(value: Any) -> Any:
+    """Returns the text or the bytes that this object holds itself, or None."""
+    kind = type(value)
+    if kind in (io.StringIO, io.BytesIO):
+        try:
+            return value.getvalue()
+        except (OSError, ValueError):           # it is closed
+            return None
     return value if issubclass(kind, (str, bytes, bytearray)) else None
 
 

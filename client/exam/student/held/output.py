@@ -1,10 +1,14 @@
-"""Sends everything that the node writes to standard output or standard error to the controller.
+"""Sends what a student's node prints to the controller, with the virtual time at which it was printed.
 
-The *controller* is the Rust program that runs the student's nodes in virtual time. The *program* is the student's code.
+The *controller* is the Rust program that runs the nodes in virtual time. The *program* is the student's code.
 
-Each stream has the usual three layers: `Text`, `Buffer`, and the file layer `Output`. So does a text stream that the
-program opens again. This module flushes the buffers itself, so that each line has its own time, whether or not the
-program flushes. That is called an *early flush*.
+Python builds a stream such as `sys.stdout` from three layers. This module has a subclass for each:
+
+    print() -> `Text` encodes the text -> `Buffer` collects the bytes -> `Output` sends them
+
+A line that waited in the buffer would get too late a time. So this module flushes after each line, which it calls an
+*early flush*. That hides a mistake: in a container, the lines of a program that never flushes appear late. `Flusher`
+detects such a program, so that the controller can warn the student.
 """
 import builtins
 import gc
@@ -12,7 +16,8 @@ import io
 import os
 import sys
 import weakref
-from typing import Any, List, Optional
+from enum import Enum
+from typing import Any, List
 
 from held.control import control
 from held.turns import TURNS, real, turns
@@ -20,11 +25,12 @@ from held.waits import put
 
 STDOUT = 1
 STDERR = 2
-# The descriptors 1 and 2 refer to this device, which identifies their duplicates and paths such as /dev/stdout. It
-# discards writes like /dev/null, which programs open to hide their output.
+# `begin` points the descriptors 1 and 2 at this device as a marker: any descriptor on it is output, even if it comes
+# from `os.dup` or from opening /dev/stdout. /dev/null would not do, because programs open it to hide their output.
 DEVICE = '/dev/zero'
 DEVICE_STATUS = os.stat(DEVICE)
-# A loop that prints takes virtual time. A print costs as much as this many iterations of an empty loop.
+# A loop that never sleeps must still take virtual time. `turns`, the scheduler of the threads, counts iterations, and
+# lets 50 ms pass after TURNS of them. A write counts as this many iterations, so 200 writes take 50 ms.
 PRINT_COST = TURNS // 200
 real_open: Any = io.open
 
@@ -42,17 +48,25 @@ def send(data: bytes) -> int:
 
 def write(descriptor: int, data: Any) -> int:
     """Replaces `os.write`."""
-    return send(bytes(data)) if is_output(descriptor) else int(real.write(descriptor, data))
+    if is_output(descriptor):
+        return send(bytes(data))
+    return int(real.write(descriptor, data))        # Python's original `os.write`
+
+
+class Flushing(Enum):
+    """Who has flushed standard output so far."""
+    UNKNOWN = 1         # there has been no early flush yet
+    ONLY_EARLY = 2      # the program has not flushed since the first early flush
+    BY_PROGRAM = 3      # it has
 
 
 class Flusher:
     """Does the early flushes, and detects whether the program also flushes by itself."""
     def __init__(self) -> None:
         self.stream_references: List[Any] = []      # weak references
-        self.has_new_stream = False
+        self.must_find_streams = False              # whether the program may have created another stream
         self.is_flushing_early = False
-        # None at first, True after an early flush of standard output, and False once the program has flushed it too.
-        self.is_buffered: Optional[bool] = None
+        self.flushing = Flushing.UNKNOWN
 
     def flush_early(self, stream: Any) -> None:
         """Flushes the stream without running a method that the program has overridden."""
@@ -69,8 +83,9 @@ class Flusher:
 
     def flush_all_early(self) -> None:
         """Flushes all output streams, including those that the program has wrapped around another one."""
-        if self.has_new_stream:
-            self.has_new_stream = False
+        if self.must_find_streams:
+            # This scans all objects, which is too slow to do each time.
+            self.must_find_streams = False
             self.stream_references = [weakref.ref(value) for value in gc.get_objects() if buffers_output(value)]
 
         streams = [reference() for reference in self.stream_references]
@@ -79,15 +94,15 @@ class Flusher:
                 self.flush_early(stream)
 
     def on_flush(self, descriptor: int) -> None:
-        """Updates `is_buffered`, and reports each change to the controller."""
+        """Notes who has flushed. Tells the controller to warn the student, or to withdraw the warning."""
         if descriptor == STDERR:
             return
 
-        if self.is_flushing_early and self.is_buffered is None:
-            self.is_buffered = True
+        if self.flushing is Flushing.UNKNOWN and self.is_flushing_early:
+            self.flushing = Flushing.ONLY_EARLY
             control.say('buffers', 1)
-        elif not self.is_flushing_early and self.is_buffered:
-            self.is_buffered = False
+        elif self.flushing is Flushing.ONLY_EARLY and not self.is_flushing_early:
+            self.flushing = Flushing.BY_PROGRAM
             control.say('buffers', 0)
 
 
@@ -100,41 +115,46 @@ def buffers_output(value: Any) -> bool:
 
 
 class Output(io.FileIO):
-    """Replaces `io.FileIO`. It never closes the descriptors 1 and 2, so that no socket gets their numbers."""
-    owner: Any = None                       # the stream that closes the descriptor, if this one does not
+    """The lowest layer. It replaces `io.FileIO`, so the program may also use it for other files.
+
+    It never closes the descriptors 1 and 2, so that no socket gets their numbers.
+    """
+    # The stream that has opened the descriptor. Without this reference, Python would collect it, and close the file.
+    owner: Any = None
 
     def __init__(self, file: Any, mode: str = 'r', closefd: bool = True, opener: Any = None) -> None:
         closefd = closefd and file not in (STDOUT, STDERR)
         super().__init__(file, mode, closefd, opener)
 
     def writable(self) -> bool:
-        """Python calls this whenever it wraps the file in another stream."""
-        flusher.has_new_stream = True
+        """Python calls this whenever it wraps the file in another stream, which `flusher` must then find."""
+        flusher.must_find_streams = True
         return super().writable()
 
     def write(self, data: Any) -> int:
         """Sends the data to the controller, unless this is another file."""
         if is_output(self.fileno()):
+            # Data reaches this layer only when it leaves the buffer, or if there is no buffer.
             flusher.on_flush(self.fileno())
         return write(self.fileno(), data)
 
 
 class Buffer(io.BufferedWriter):
-    """Notices a flush by the program, even if the buffer is already empty."""
+    """The middle layer."""
     def flush(self) -> None:
-        """Flushes the buffer."""
+        """Notices a flush by the program. `Output` would miss it if an early flush has emptied the buffer."""
         if not flusher.is_flushing_early:
             flusher.on_flush(self.fileno())
         super().flush()
 
 
 class Text(io.TextIOWrapper):
-    """Sends each line immediately."""
+    """The top layer. It sends each line immediately."""
     mode = 'w'
 
     def write(self, text: str) -> int:
         """Writes the text, and flushes it early if it has a line break."""
-        # `turns.turn` may let another thread run. Skip it during an exception, so that a traceback stays whole.
+        # Counting the cost may let another thread run. Skip it during an exception, so that a traceback stays whole.
         exception_type, _, _ = sys.exc_info()
         if exception_type is None:
             turns.turn(PRINT_COST)
@@ -155,12 +175,14 @@ def open_file(file: Any, mode: str = 'r', buffering: int = -1, encoding: Any = N
     if not (stream.writable() and is_output(stream.fileno())):
         return stream
 
-    # The program has opened its output again. Return the same layers, on top of `Output`.
+    # The program has opened its output again. Rebuild the layers that it has asked for from the classes above.
     raw = Output(stream.fileno(), 'w', closefd=False)
     raw.owner = stream
-    if isinstance(stream, io.TextIOWrapper):
+    if isinstance(stream, io.TextIOWrapper):        # text
         return Text(Buffer(raw), stream.encoding, stream.errors, line_buffering=stream.line_buffering)
-    return raw if isinstance(stream, io.RawIOBase) else Buffer(raw)
+    if isinstance(stream, io.RawIOBase):            # binary, unbuffered
+        return raw
+    return Buffer(raw)                              # binary, buffered
 
 
 def begin() -> None:
@@ -178,6 +200,8 @@ def begin() -> None:
     put(io, open=open_file, FileIO=Output)
     put(builtins, open=io.open)
     put(os, write=write, writev=lambda descriptor, parts: write(descriptor, b''.join(parts)))
+
+    # `control` calls this whenever all threads are blocked and it waits for the controller.
     control.flush = flusher.flush_all_early
 
 
