@@ -2,7 +2,11 @@
 //! request_vote(1, 2) = True`. A `see` claim requires a match, and a `never` claim forbids one.
 //!
 //! Most claims are matched against the *trace*, which has one line for each call, response and printed line so far.
-//! A line looks like `00:00:07.100 node_1 request_vote(1, 1)`. Its *source* is the node that it names.
+//! A line looks like `00:00:07.100 node_1 request_vote(1, 1)`. Its *source* is the node or the client that it
+//! names.
+//!
+//! The result of a check is a `Finding`. It says whether the claim holds, and lists the indexes of the trace lines that
+//! show this. A claim about the current state, such as `see leader`, has no such lines.
 
 use std::sync::Arc;
 
@@ -39,19 +43,31 @@ enum Pattern {
     ClientAppend { string: String, expects_ok: bool },
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Source {
+    Node(NodeId),
+    Client,
+}
+
+struct TraceLine<'a> {
+    index: usize,
+    source: Source,
+    /// What follows the time and the source. For a printed line, this is the printed text.
+    text: &'a str,
+}
+
 const SYNTAX_HINT: &str = "write `leads`, a call like `request_vote(1, 2) = True`, quoted text, or `has \"SET 5\"`";
 
 impl ReadClaim for StudentClaim {
-    fn read(never: bool, text: &str, members: Members, _: Option<&[Arc<str>]>) -> Result<StudentClaim, String> {
+    fn read(
+        never: bool,
+        text: &str,
+        members: Members,
+        _used_strings: Option<&[Arc<str>]>,
+    ) -> Result<StudentClaim, String> {
         let words: Vec<&str> = text.split_whitespace().collect();
         if let ["leader", node_words @ ..] = words.as_slice() {
-            if never {
-                return Err(
-                    "`leader` checks only the current state: write `see leader` or `never 1: leads`".to_string()
-                );
-            }
-            let expected_leader = if node_words.is_empty() { None } else { Some(members.one_node(node_words)?) };
-            return Ok(StudentClaim { never, sources: None, pattern: Pattern::CurrentLeader(expected_leader) });
+            return parse_leader_claim(never, node_words, members);
         }
 
         // A claim may start with node names and a colon, as in `2 3: leads`. If the text before the first colon names
@@ -61,6 +77,7 @@ impl ReadClaim for StudentClaim {
         let (sources, pattern) = match names[..] {
             ["*"] => (Some(members.all()), parse_pattern(after_colon)?),
             ["client"] => (None, parse_append(after_colon)?),
+            // With the Rust nodes, `never judge: one-vote` asks the safety checker.
             ["judge"] => return Err("not needed with Python nodes: the page highlights violations itself".to_string()),
             [first, ..] if named_node(first).is_some() => {
                 (Some(members.some_nodes(&names)?), parse_pattern(after_colon)?)
@@ -75,6 +92,16 @@ impl ReadClaim for StudentClaim {
         }
         Ok(StudentClaim { never, sources, pattern })
     }
+}
+
+/// Parses a claim such as `see leader` or `see leader 2`. `node_words` are the words after `leader`.
+fn parse_leader_claim(never: bool, node_words: &[&str], members: Members) -> Result<StudentClaim, String> {
+    if never {
+        return Err("`leader` checks only the current state: write `see leader` or `never 1: leads`".to_string());
+    }
+
+    let expected_leader = if node_words.is_empty() { None } else { Some(members.one_node(node_words)?) };
+    Ok(StudentClaim { never, sources: None, pattern: Pattern::CurrentLeader(expected_leader) })
 }
 
 /// Parses a pattern such as `leads`, `has "SET 5"`, `"SET 5"`, `request_vote(1, 2)` or `request_vote(1, 2) = True`.
@@ -145,16 +172,16 @@ fn normalize_call(text: &str) -> String {
     normalized
 }
 
-/// Splits a trace line into its node and its text. The trace calls the client `web`; for its lines, the node is `None`.
-/// Returns `None` for a line from neither a node nor the client.
-fn split_line(line: &str) -> Option<(Option<NodeId>, &str)> {
-    let (_time, rest) = line.split_once(' ')?;
-    let (name, text) = rest.split_once(' ')?;
-    let node = named_node(name);
-    if node.is_none() && name != "web" {
-        return None;
+impl TraceLine<'_> {
+    /// Returns `None` for a line from neither a node nor the client.
+    fn parse(index: usize, line: &str) -> Option<TraceLine<'_>> {
+        let (_time, rest) = line.split_once(' ')?;
+        let (name, text) = rest.split_once(' ')?;
+
+        // The trace calls the client `web`.
+        let source = if name == "web" { Source::Client } else { Source::Node(named_node(name)?) };
+        Some(TraceLine { index, source, text: text.strip_prefix("prints ").unwrap_or(text) })
     }
-    Some((node, text.strip_prefix("prints ").unwrap_or(text)))
 }
 
 impl Pattern {
@@ -162,15 +189,20 @@ impl Pattern {
         match self {
             Pattern::Text(text) => line.contains(text),
             Pattern::Call(call) => normalize_call(line).contains(call),
-            Pattern::CurrentLeader(_) | Pattern::Stores(_) => false,
-            // The trace shows an `is_leader()` call only if it returned True or raised an exception. An exception has
-            // the form `Name: message`.
-            Pattern::HasLed => line == "leads" || (line.starts_with("is_leader() = ") && !line.contains(": ")),
-            Pattern::ClientAppend { string, expects_ok } => {
-                // The trace shows `asked` in place of the reply while the append is pending. Such a line never matches.
-                let reply = line.strip_prefix(&format!("append {string}: "));
-                reply.is_some_and(|reply| reply != "asked" && (reply == "ok") == *expects_ok)
+            Pattern::HasLed => {
+                // The trace shows an `is_leader()` call only if it returned True or raised an exception.
+                let is_exception = line.contains(": "); // as in `KeyError: 3`
+                line == "leads" || (line.starts_with("is_leader() = ") && !is_exception)
             }
+            Pattern::ClientAppend { string, expects_ok } => match line.strip_prefix(&format!("append {string}: ")) {
+                Some("ok") => *expects_ok,
+                // The append is still pending.
+                Some("asked") => false,
+                Some(_error) => !*expects_ok,
+                None => false,
+            },
+            // These are checked against the current state, not against the trace.
+            Pattern::CurrentLeader(_) | Pattern::Stores(_) => false,
         }
     }
 
@@ -189,9 +221,15 @@ impl Pattern {
 }
 
 impl StudentClaim {
-    /// Checks a `has` claim by searching the nodes' memory and files. Returns `None` for any other kind of claim.
-    pub fn check_stored_string(&self, world: &mut World) -> Result<Option<Finding>, StoryError> {
-        let Pattern::Stores(string) = &self.pattern else { return Ok(None) };
+    pub fn check(&self, trace: &[&str], world: &mut World) -> Result<Finding, StoryError> {
+        match &self.pattern {
+            Pattern::Stores(string) => self.check_stored_string(string, world),
+            _ => Ok(self.check_trace(trace, &world.leaders())),
+        }
+    }
+
+    /// Checks a `has` claim by searching the nodes' memory and files.
+    fn check_stored_string(&self, string: &str, world: &mut World) -> Result<Finding, StoryError> {
         for node in self.sources.iter().flatten() {
             if !world.search_memory_and_files(*node, string)? {
                 let reason = if world.node_or_default(*node).is_running() {
@@ -199,51 +237,72 @@ impl StudentClaim {
                 } else {
                     format!("{node} is down")
                 };
-                return Ok(Some(Finding::Broken(Vec::new(), reason)));
+                return Ok(Finding::Broken(Vec::new(), reason));
             }
         }
-        Ok(Some(Finding::Holds(Vec::new())))
+        Ok(Finding::Holds(Vec::new()))
     }
 
-    /// Checks the claim against the trace `lines` and the current `leaders`.
-    pub fn check<'a>(&self, lines: impl Iterator<Item = &'a str>, leaders: &[NodeId]) -> Finding {
+    /// Checks any other claim, against the `trace` and the current `leaders`.
+    fn check_trace(&self, trace: &[&str], leaders: &[NodeId]) -> Finding {
         if let Pattern::CurrentLeader(expected_leader) = self.pattern {
             return check_current_leader(expected_leader, leaders);
         }
 
-        // The sources that still need a matching line. A claim without sources needs one line, which `None` stands for.
-        let mut unmatched_sources = match &self.sources {
-            Some(nodes) => nodes.iter().copied().map(Some).collect(),
-            None => vec![None],
-        };
+        let all_lines = trace.iter().enumerate().filter_map(|(index, line)| TraceLine::parse(index, line));
+        let lines: Vec<TraceLine> = all_lines.filter(|line| self.is_about(line.source)).collect();
+        if self.never {
+            self.check_no_line_matches(&lines)
+        } else if let Some(nodes) = &self.sources {
+            self.check_each_node_matches(nodes, &lines)
+        } else {
+            self.check_any_line_matches(&lines)
+        }
+    }
+
+    fn is_about(&self, source: Source) -> bool {
+        if matches!(self.pattern, Pattern::ClientAppend { .. }) {
+            return source == Source::Client;
+        }
+        let Source::Node(node) = source else { return false };
+        self.sources.as_ref().is_none_or(|nodes| nodes.contains(&node))
+    }
+
+    fn check_no_line_matches(&self, lines: &[TraceLine]) -> Finding {
+        match lines.iter().find(|line| self.pattern.matches(line.text)) {
+            Some(forbidden_line) => Finding::Came(forbidden_line.index),
+            None => Finding::Holds(Vec::new()),
+        }
+    }
+
+    fn check_any_line_matches(&self, lines: &[TraceLine]) -> Finding {
+        if let Some(line) = lines.iter().find(|line| self.pattern.matches(line.text)) {
+            return Finding::Holds(vec![line.index]);
+        }
+
+        let last_near_match = lines.iter().rfind(|line| self.pattern.is_near_match(line.text));
+        Finding::Missing { by: None, nearest: last_near_match.map(|line| line.index) }
+    }
+
+    fn check_each_node_matches(&self, nodes: &[NodeId], lines: &[TraceLine]) -> Finding {
+        let mut unmatched_nodes = nodes.to_vec();
         let mut matching_lines = Vec::new();
         let mut last_near_match = None;
-        let is_claim_about_client = matches!(self.pattern, Pattern::ClientAppend { .. });
+        for line in lines {
+            let position = unmatched_nodes.iter().position(|node| Source::Node(*node) == line.source);
+            let Some(position) = position else { continue };
 
-        for (index, line) in lines.enumerate() {
-            let Some((node, text)) = split_line(line) else { continue };
-            let is_line_from_client = node.is_none();
-            if is_line_from_client != is_claim_about_client {
-                continue;
-            }
-            let source = if self.sources.is_some() { node } else { None };
-            let Some(position) = unmatched_sources.iter().position(|unmatched| *unmatched == source) else { continue };
-
-            if self.pattern.matches(text) {
-                if self.never {
-                    // A forbidden line has appeared.
-                    return Finding::Came(index);
-                }
-                unmatched_sources.remove(position);
-                matching_lines.push(index);
-            } else if self.pattern.is_near_match(text) {
-                last_near_match = Some(index);
+            if self.pattern.matches(line.text) {
+                unmatched_nodes.remove(position);
+                matching_lines.push(line.index);
+            } else if self.pattern.is_near_match(line.text) {
+                last_near_match = Some(line.index);
             }
         }
 
-        match unmatched_sources.first() {
-            Some(source) if !self.never => Finding::Missing { by: *source, nearest: last_near_match },
-            _ => Finding::Holds(matching_lines),
+        match unmatched_nodes.first() {
+            Some(node) => Finding::Missing { by: Some(*node), nearest: last_near_match },
+            None => Finding::Holds(matching_lines),
         }
     }
 }
@@ -263,13 +322,13 @@ mod tests {
     use super::*;
 
     const TRACE: [&str; 7] = [
-        "00:00:00.000 story lab 3",
-        "00:00:07.100 node_1 request_vote(1, 1)",
-        "00:00:00.200 node_2 request_vote(1, 1) = True",
-        "00:00:07.300 node_1 leader_receive_log('SET 5') = True",
-        "00:00:07.300 web append \"SET 5\": ok",
-        "00:00:07.400 node_3 prints heard: \"SET 5\"",
-        "00:00:07.500 node_1 is_leader() = True",
+        "00:00:00.000 story lab 3",                               // 0
+        "00:00:07.100 node_1 request_vote(1, 1)",                 // 1
+        "00:00:00.200 node_2 request_vote(1, 1) = True",          // 2
+        "00:00:07.300 node_1 leader_receive_log('SET 5') = True", // 3
+        "00:00:07.300 web append \"SET 5\": ok",                  // 4
+        "00:00:07.400 node_3 prints heard: \"SET 5\"",            // 5
+        "00:00:07.500 node_1 is_leader() = True",                 // 6
     ];
 
     fn parse_claim(never: bool, text: &str) -> Result<StudentClaim, String> {
@@ -289,7 +348,7 @@ mod tests {
             ("1: leads", vec![6]),
         ] {
             let claim = parse_claim(false, text).unwrap();
-            assert_eq!(claim.check(TRACE.into_iter(), &[]), Finding::Holds(lines), "{text}");
+            assert_eq!(claim.check_trace(&TRACE, &[]), Finding::Holds(lines), "{text}");
         }
     }
 
@@ -301,7 +360,7 @@ mod tests {
             ("*: \"SET 5\"", missing(Some(NodeId(2)), None)),
             ("client: append \"SET 5\" unknown", missing(None, Some(4))),
         ] {
-            assert_eq!(parse_claim(false, text).unwrap().check(TRACE.into_iter(), &[]), finding, "{text}");
+            assert_eq!(parse_claim(false, text).unwrap().check_trace(&TRACE, &[]), finding, "{text}");
         }
     }
 
@@ -309,7 +368,7 @@ mod tests {
     fn leader_claim_requires_exactly_one_leader() {
         let failure_reason = |text, leaders: &[u64]| {
             let leaders: Vec<NodeId> = leaders.iter().copied().map(NodeId).collect();
-            parse_claim(false, text).unwrap().check(TRACE.into_iter(), &leaders).failure_reason(|line| TRACE[line])
+            parse_claim(false, text).unwrap().check_trace(&TRACE, &leaders).failure_reason(|line| TRACE[line])
         };
         assert_eq!((failure_reason("leader", &[2]), failure_reason("leader 2", &[2])), (None, None));
         assert_eq!(failure_reason("leader 1", &[2]).as_deref(), Some("now node_2 leads"));
@@ -319,13 +378,11 @@ mod tests {
 
     #[test]
     fn never_claim_fails_only_on_matching_line() {
-        assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check(TRACE.into_iter(), &[]), Finding::Came(5));
-        assert_eq!(parse_claim(true, "\"rint\"").unwrap().check(TRACE.into_iter(), &[]), Finding::Holds(Vec::new()));
-        assert_eq!(parse_claim(true, "\"SET5\"").unwrap().check(TRACE.into_iter(), &[]), Finding::Holds(Vec::new()));
-        assert_eq!(
-            parse_claim(true, "2: \"SET 5\"").unwrap().check(TRACE.into_iter(), &[]),
-            Finding::Holds(Vec::new())
-        );
+        assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check_trace(&TRACE, &[]), Finding::Came(5));
+        // The word `prints` in line 5 is not part of the printed text.
+        assert_eq!(parse_claim(true, "\"rint\"").unwrap().check_trace(&TRACE, &[]), Finding::Holds(Vec::new()));
+        assert_eq!(parse_claim(true, "\"SET5\"").unwrap().check_trace(&TRACE, &[]), Finding::Holds(Vec::new()));
+        assert_eq!(parse_claim(true, "2: \"SET 5\"").unwrap().check_trace(&TRACE, &[]), Finding::Holds(Vec::new()));
     }
 
     #[test]

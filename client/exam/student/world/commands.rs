@@ -9,7 +9,7 @@ use raft_lab::types::{Command, NodeId};
 use super::claims::StudentClaim;
 use super::connections::InFlightMessage;
 use super::limits::LIVELOCK_LIMIT;
-use super::{LocalTime, MAX_RESPONSE_TICKS, StoryError, World, abort_run};
+use super::{LocalTime, StoryError, World, abort_run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
@@ -53,15 +53,19 @@ impl World {
             Instruction::Cut(links) => self.cut(links),
             Instruction::Heal(links) => self.heal(links),
             Instruction::Partition(cut_links) => {
-                self.heal(&Members(3).links());
+                let all_links = Members(3).links();
+                self.heal(&all_links);
                 self.cut(cut_links);
             }
+            // `vote 1 5 2` asks node_1 to vote for node_2 in term 5.
             Instruction::Vote(node, term, candidate) => {
                 self.check_running(*node)?;
                 let params = vec![Value::Int(*term as i64), Value::Int(candidate.0 as i64)];
                 self.call_node(Caller::Examiner, *node, "request_vote", params)?;
             }
+            // `play 2 refuses` replaces node_2 with a stub, a fake node with fixed replies.
             Instruction::Play(node, behaviour) => self.replace_with_stub(*node, *behaviour),
+            // `append 1 "SET 5"` sends a log entry to node_1.
             Instruction::Write(node, Command::Append { text, .. }) => {
                 self.check_running(*node)?;
                 self.call_node(Caller::Client, *node, "leader_receive_log", vec![Value::Text(text.to_string())])?;
@@ -71,6 +75,7 @@ impl World {
             Instruction::Snapshot(_) => return unsupported("they have no snapshots"),
             Instruction::Read(..) => return unsupported("the assignment has no call for reading"),
             Instruction::Write(..) => return unsupported("they have one log, and no keys"),
+            // `goal` sets the task of a level, a puzzle in which the user adds commands.
             Instruction::Goal(..) => return unsupported("levels need the built-in nodes"),
         }
         self.finish_step()
@@ -82,13 +87,12 @@ impl World {
         self.poll_leaders()
     }
 
-    /// Fails if the node is down, or has been replaced by a stub, which is a fake node with fixed replies.
+    /// Fails if the node is down, or has been replaced by a stub.
     pub fn check_running(&mut self, id: NodeId) -> Result<(), StoryError> {
-        let is_running = self.node_or_default(id).is_running();
         if matches!(self.history.nodes.get(&id), Some(NodeState::Stub(_))) {
             return reject_line(format!("{id} is a stub in this story; `restart {}` starts your node", id.0));
         }
-        if !is_running {
+        if !self.node_or_default(id).is_running() {
             return reject_line(format!("{id} is down"));
         }
         Ok(())
@@ -135,9 +139,9 @@ impl World {
 
     /// Delivers the message, and gives the receiver time to respond.
     fn deliver_and_run(&mut self, message: InFlightMessage) -> Result<(), StoryError> {
-        self.node_or_default(message.to).response_ticks_left = MAX_RESPONSE_TICKS;
+        let receiver = message.to;
         self.deliver(message)?;
-        self.run_until_responded()
+        self.run_until_responded(receiver)
     }
 
     /// Delivers messages until none is in flight, including the messages that earlier deliveries trigger.
@@ -152,8 +156,9 @@ impl World {
         abort_run(format!("messages are still in flight after {LIVELOCK_LIMIT} deliveries"))
     }
 
-    /// Removes and returns the in-flight messages on `links`. A `position` selects a single message on its link.
-    fn take_messages(&mut self, (links, position): &Messages) -> Result<Vec<InFlightMessage>, StoryError> {
+    /// Removes and returns the selected in-flight messages: all on a link (`1->2`), or one by its position (`1->2.3`).
+    fn take_messages(&mut self, selector: &Messages) -> Result<Vec<InFlightMessage>, StoryError> {
+        let (links, position) = selector;
         network::take(&mut self.in_flight, links, *position).map_err(StoryError::InvalidLine)
     }
 }

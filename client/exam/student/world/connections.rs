@@ -29,7 +29,8 @@ pub enum Side {
     Callee,
 }
 
-/// Returns the number by which the caller's process refers to its end of the connection.
+/// Returns the number by which the caller's process refers to its end of the connection. It is even, and the number of
+/// the callee's end is odd.
 pub fn caller_end(connection_id: u64) -> u64 {
     2 * connection_id
 }
@@ -84,6 +85,22 @@ impl SimulatedConnection {
         }
     }
 
+    pub fn has_caller_closed(&self) -> bool {
+        self.requests.is_closed
+    }
+
+    pub fn has_callee_closed(&self) -> bool {
+        self.responses.is_closed
+    }
+
+    /// Returns the caller, if it is a node and still has its end open.
+    pub fn waiting_caller(&self) -> Option<NodeId> {
+        match self.from {
+            Caller::Node(caller) if !self.has_caller_closed() => Some(caller),
+            _ => None,
+        }
+    }
+
     pub fn stream_from(&mut self, sender: Side) -> &mut ByteStream {
         match sender {
             Side::Caller => &mut self.requests,
@@ -104,20 +121,25 @@ impl ByteStream {
     pub fn next_message(&mut self) -> Option<HttpMessage> {
         let head_len = self.bytes.windows(4).position(|part| part == b"\r\n\r\n").unwrap_or(self.bytes.len());
         let head = String::from_utf8_lossy(&self.bytes[..head_len]).to_ascii_lowercase();
+        // An empty buffer has no first line.
         let first_line = head.lines().next()?;
-        if !first_line.contains("http/1") {
+
+        // A request starts like `POST /RPC2 HTTP/1.0`, and a response like `HTTP/1.0 200 OK`.
+        let is_http = first_line.contains("http/1");
+        let is_response = first_line.starts_with("http/");
+        if !is_http {
             let message = HttpMessage { bytes: self.bytes.clone(), body: self.bytes.clone(), keep_alive: true };
             self.bytes.clear();
             return Some(message);
         }
 
         // A response without a length ends when the connection closes.
-        let is_response = first_line.starts_with("http/");
         let has_length = head.contains("\ncontent-length:") || head.contains("\ntransfer-encoding:");
         if is_response && !has_length && !self.is_closed {
             return None;
         }
 
+        // Reading fails if a part of the message is still missing. The bytes then stay in the buffer.
         let Ok(Some(message)) = HttpMessage::read(&mut self.bytes.as_slice()) else { return None };
         self.bytes.drain(..message.bytes.len());
         Some(message)
@@ -150,7 +172,7 @@ pub struct InFlightMessage {
     pub kind: MessageKind,
     /// The sequence number of the call's [`RecordedCall`](crate::exam::student::history::RecordedCall) in the history.
     pub call: usize,
-    /// The round in which the message arrives, unless a command delivers or drops it earlier.
+    /// When the message arrives, in 10 ms rounds since the start, unless a command delivers or drops it earlier.
     pub arrival_round: u64,
     /// The ID of the connection, or [`NO_CONNECTION`] for a datagram.
     pub connection: u64,
@@ -171,6 +193,7 @@ impl InFlightMessage {
     }
 }
 
+/// Lets commands such as `deliver 1->2` select these messages in the same way as those of the Rust nodes.
 impl Pending for InFlightMessage {
     fn id(&self) -> u64 {
         self.id

@@ -29,8 +29,8 @@ pub struct ControlListener {
     pub port: u16,
     /// The password that a process must send in its first message.
     pub token: String,
-    /// Connections that have been accepted, but not yet returned by [`wait_for`](Self::wait_for).
-    accepted: Vec<ControlConnection>,
+    /// Connections that have sent the token, but have not yet been returned by [`wait_for`](Self::wait_for).
+    authenticated: Vec<ControlConnection>,
 }
 
 impl ControlListener {
@@ -39,15 +39,15 @@ impl ControlListener {
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
         let token = format!("{:016x}", Random::from_os().next_u64());
-        Ok(ControlListener { listener, port, token, accepted: Vec::new() })
+        Ok(ControlListener { listener, port, token, authenticated: Vec::new() })
     }
 
     /// Waits until the process `pid` has connected.
     pub fn wait_for(&mut self, pid: u32) -> io::Result<ControlConnection> {
         let started_at = Instant::now();
         loop {
-            if let Some(index) = self.accepted.iter().position(|connection| connection.pid == pid) {
-                return Ok(self.accepted.swap_remove(index));
+            if let Some(index) = self.authenticated.iter().position(|connection| connection.pid == pid) {
+                return Ok(self.authenticated.swap_remove(index));
             }
             match self.listener.accept() {
                 Ok((stream, _)) => self.authenticate(stream)?,
@@ -57,20 +57,20 @@ impl ControlListener {
         }
     }
 
-    /// Adds a new connection to `accepted` if its first message has the right token. Otherwise, closes it.
+    /// Adds a new connection to `authenticated` if its first message has the right token. Otherwise, closes it.
     fn authenticate(&mut self, stream: TcpStream) -> io::Result<()> {
         stream.set_nonblocking(false)?;
         socket::set_nodelay(&stream);
         socket::set_read_timeout(&stream, Some(HELLO_TIMEOUT));
-        let mut connection =
-            ControlConnection { stream, pid: 0, buffer: Vec::new(), next_timer: None, made_progress: false };
+        // The process ID is unknown until the first message has been read.
+        let mut connection = ControlConnection { stream, pid: 0, buffer: Vec::new(), next_timer: None };
 
         if let ProcessMessage::Hello { token, pid } = connection.receive()
             && token == self.token
         {
             connection.pid = pid;
             socket::set_read_timeout(&connection.stream, Some(READ_TIMEOUT));
-            self.accepted.push(connection);
+            self.authenticated.push(connection);
         }
         Ok(())
     }
@@ -81,8 +81,8 @@ impl ControlListener {
 pub enum ProcessMessage {
     /// The first message of a process.
     Hello { token: String, pid: u32 },
-    /// All threads are blocked until a message arrives or `next_timer` expires. `made_progress` is true if a thread has
-    /// run since the previous `Idle`.
+    /// All threads are blocked until a message arrives or `next_timer` expires. The flags tell whether, since the
+    /// previous `Idle`, the process has called another node, and whether any thread has run.
     Idle { now: f64, next_timer: Option<f64>, has_called_peer: bool, made_progress: bool },
     /// Data written to standard output or standard error.
     Output { at: f64, data: Vec<u8> },
@@ -125,9 +125,8 @@ pub struct ControlConnection {
     stream: TcpStream,
     pub pid: u32,
     buffer: Vec<u8>,
-    /// This field and `made_progress` come from the latest [`ProcessMessage::Idle`].
+    /// From the latest [`ProcessMessage::Idle`].
     pub next_timer: Option<f64>,
-    pub made_progress: bool,
 }
 
 impl ControlConnection {
@@ -178,7 +177,10 @@ impl ControlConnection {
 
         let payload_start = line_end + 1;
         let message_end = payload_start + payload_len;
-        let payload = self.buffer.get(payload_start..message_end)?.to_vec();
+        if self.buffer.len() < message_end {
+            return None;
+        }
+        let payload = self.buffer[payload_start..message_end].to_vec();
         self.buffer.drain(..message_end);
 
         let message = parse_message(&words, payload);
@@ -186,7 +188,7 @@ impl ControlConnection {
     }
 }
 
-/// `data` is the message's payload.
+/// Translates the words that the Python side uses. `data` is the message's payload.
 fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
     let parse_node = |word: &str| word.parse().ok().map(NodeId);
     let parse_endpoint = |word: &str| word.parse().ok().map(Endpoint::from_number);
@@ -195,6 +197,7 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         ["hello", token, pid] => ProcessMessage::Hello { token: token.to_string(), pid: pid.parse().ok()? },
         ["idle", now, next_timer, has_called_peer, made_progress] => ProcessMessage::Idle {
             now: now.parse().ok()?,
+            // A process without a timer sends `-`, which gives `None`.
             next_timer: next_timer.parse().ok(),
             has_called_peer: has_called_peer == "1",
             made_progress: made_progress == "1",

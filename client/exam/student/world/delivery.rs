@@ -1,6 +1,7 @@
 //! Delivers or drops the messages between a student's virtual-time nodes. A script of commands, called a *story*,
-//! controls the nodes. Each message stays in flight until the story delivers or drops it. A *link* is one direction
-//! between two nodes, and a *cut* link drops its messages.
+//! controls the nodes. A message stays in flight until the story delivers it, drops it, or lets time pass. Time passes
+//! in *rounds* of 10 ms, and a message then arrives in the round after it was sent. A *link* is one direction between
+//! two nodes, and a *cut* link drops its messages.
 //!
 //! A node's process learns of the outcome through one-line commands, which the Python package `held` handles. END is
 //! the number of the process's end of a connection.
@@ -38,8 +39,7 @@ impl World {
             MessageKind::Call => self.deliver_call(&message)?,
             MessageKind::Response { .. } => self.deliver_to_caller(&message),
             MessageKind::Unsolicited => {
-                // Unsolicited data has no response. Record True in its place.
-                self.record_receiver_response(&message, Some(MethodResponse::Value(Value::Bool(true))));
+                self.record_one_way_arrival(&message);
                 self.deliver_to_caller(&message);
             }
             MessageKind::Datagram(ports) => self.deliver_datagram(&message, ports),
@@ -53,19 +53,23 @@ impl World {
             return self.send_stub_response(message, behaviour);
         }
 
-        let callee_pid = self.accept(connection_id);
-        let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
-        let Some(callee_pid) = callee_pid else {
+        if !self.connections.contains_key(&connection_id) {
+            return Ok(());
+        }
+        let Some(callee_pid) = self.accept(connection_id) else {
+            // Nobody listens on the port, or the callee has closed the connection.
             self.record_no_response(call_number);
             self.notify_caller_of_close(connection_id);
             return Ok(());
         };
 
+        let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         connection.pending_calls.push_back(call_number);
-        let has_caller_closed = connection.requests.is_closed;
+        let has_caller_closed = connection.has_caller_closed();
         let header = format!("hear {} {}", callee_end(connection_id), message.bytes.len());
         self.enqueue(callee, callee_pid, &header, &message.bytes);
 
+        // A close is held back until the last message before it has arrived.
         if has_caller_closed && !self.has_in_flight(connection_id, callee) {
             self.notify_callee_of_close(connection_id);
         }
@@ -76,13 +80,14 @@ impl World {
         let InFlightMessage { connection: connection_id, to: caller, .. } = *message;
         let Some(connection) = self.connections.get(&connection_id) else { return };
         let Some(caller_pid) = connection.caller_pid else { return };
-        let has_callee_closed = connection.responses.is_closed;
+        let has_callee_closed = connection.has_callee_closed();
 
         let header = format!("hear {} {}", caller_end(connection_id), message.bytes.len());
         self.enqueue(caller, caller_pid, &header, &message.bytes);
 
         let is_final_response = message.kind == MessageKind::Response { keep_alive: false };
-        if is_final_response || (has_callee_closed && !self.has_in_flight(connection_id, caller)) {
+        let is_last_before_close = has_callee_closed && !self.has_in_flight(connection_id, caller);
+        if is_final_response || is_last_before_close {
             self.notify_caller_of_close(connection_id);
         }
     }
@@ -93,8 +98,7 @@ impl World {
             return;
         };
 
-        // A datagram has no response. Record True in its place.
-        self.record_receiver_response(message, Some(MethodResponse::Value(Value::Bool(true))));
+        self.record_one_way_arrival(message);
         let header = format!("datagram {} {} {} {}", ports.to, message.from.0, ports.from, message.bytes.len());
         self.enqueue(message.to, pid, &header, &message.bytes);
     }
@@ -102,19 +106,27 @@ impl World {
     /// Replies on behalf of a stub, which is a fake node with fixed replies.
     fn send_stub_response(&mut self, message: &InFlightMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
         let Some(recorded_call) = self.history.call_mut(message.call) else { return Ok(()) };
-        let value = match recorded_call.request.method.as_str() {
+        // A log entry is a non-empty string.
+        let carries_entry = recorded_call.any_string_matches(&|text| !text.is_empty());
+        let answer = match recorded_call.request.method.as_str() {
             "request_vote" => behaviour != StubBehaviour::Refuses,
             "is_leader" => false,
-            // A `Full` stub rejects any call that carries a log entry, which is a non-empty string.
-            _ => behaviour != StubBehaviour::Full || !recorded_call.any_string_matches(&|text| !text.is_empty()),
+            // A `Full` stub acts as if its log had no room.
+            _ if behaviour == StubBehaviour::Full => !carries_entry,
+            _ => true,
         };
 
-        let response = MethodResponse::Value(Value::Bool(value));
+        let response = MethodResponse::Value(Value::Bool(answer));
         let reply = HttpMessage::new("HTTP/1.0 200 OK", &response.encode());
         self.record_receiver_response(message, Some(response));
 
         let kind = MessageKind::Response { keep_alive: false };
         self.send(InFlightMessage::new(message.to, message.from, kind, message.call, message.connection, reply.bytes))
+    }
+
+    /// Ends the call of a message that gets no response. The history shows True in place of one.
+    fn record_one_way_arrival(&mut self, message: &InFlightMessage) {
+        self.record_receiver_response(message, Some(MethodResponse::Value(Value::Bool(true))));
     }
 
     /// Ends the message's call in the history, at the current time of the message's receiver.
@@ -152,7 +164,8 @@ impl World {
 
     /// Cuts the links, and drops the messages that are in flight on them.
     pub fn cut(&mut self, links: &[Direction]) {
-        for (node, fault) in self.cuts.cut(links) {
+        let faults = self.cuts.cut(links);
+        for (node, fault) in faults {
             self.record_disruption(node, RunEvent::FaultInjected(node, fault));
         }
 
@@ -163,15 +176,16 @@ impl World {
         }
     }
 
-    /// Restores the links.
+    /// Restores the links. The history records this like a cut, as an injected `Fault`.
     pub fn heal(&mut self, links: &[Direction]) {
-        for (node, fault) in self.cuts.heal(links) {
+        let faults = self.cuts.heal(links);
+        for (node, fault) in faults {
             self.record_disruption(node, RunEvent::FaultInjected(node, fault));
         }
     }
 
-    /// Returns the first in-flight message that is not a vote request. The result uses the syntax of stories, in which
-    /// `1->3.2` is the second message from node_1 to node_3.
+    /// Returns the first in-flight message that is not a vote request, so that the autograder can deliver everything
+    /// else. The result uses the syntax of stories, in which `1->3.2` is the second message from node_1 to node_3.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
         let is_vote_request =

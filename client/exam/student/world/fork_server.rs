@@ -36,9 +36,10 @@ if 'HELD' in os.environ:
     from held import processes
     processes.spawned()
 ";
-/// Enables the portable mode, which is always used outside Linux. In this mode, `held/waits.py` uses only `select` and
-/// `poll`, and each node starts in a new interpreter. In debug builds, tests can set the variable on Linux too.
-const PORTABLE_WAITS_ENV_VAR: &str = "HELD_PLAIN";
+/// Tells `held` to use its portable mode, as it always does outside Linux. In this mode, `held/waits.py` uses only
+/// `select` and `poll`, and the server starts a new interpreter after each fork. In debug builds, tests can set the
+/// variable on Linux too.
+const PORTABLE_MODE_ENV_VAR: &str = "HELD_PLAIN";
 /// Lets tests give the nodes a different random seed.
 const SEED_ENV_VAR: &str = "HELD_SEED";
 /// The versions of Python with which all tests pass.
@@ -106,10 +107,10 @@ impl ForkServer {
         let _ = self.send(&format!("end\t{pid}\n"));
     }
 
-    /// A node can kill its parent, which is this server. That must not affect the next student's file. If the restart
-    /// fails, [`ForkServer::fork`] returns an error.
+    /// Starts a new server if this one has exited. A node can kill its parent, which is this server, and that must not
+    /// affect the next student's file. If the restart fails, [`ForkServer::fork`] returns an error.
     pub fn restart_if_exited(&mut self, python: &Arc<Python>) {
-        // `try_wait` would miss a process that has been killed, but has not exited yet.
+        // Ask the server itself. The operating system reports a killed process as running until it has exited.
         let response = self.send("ping\n").and_then(|()| self.read_response());
         if response.is_ok_and(|response| response == "ready") {
             return;
@@ -134,6 +135,7 @@ impl ForkServer {
 
 impl Drop for ForkServer {
     fn drop(&mut self) {
+        // Closing its input makes the server terminate all nodes and exit.
         self.stdin = None;
         let _ = self.process.wait();
     }
@@ -153,8 +155,6 @@ fn server_command(python: &Python, dir: &Path) -> Command {
     command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
-    let is_portable_mode_requested = cfg!(debug_assertions) && env::var_os(PORTABLE_WAITS_ENV_VAR).is_some();
-    let use_portable_waits = !cfg!(target_os = "linux") || is_portable_mode_requested;
     command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
     command.envs([
         ("LANG", "C.UTF-8"),
@@ -165,7 +165,7 @@ fn server_command(python: &Python, dir: &Path) -> Command {
         ("PYTHONIOENCODING", "utf-8"),
         // Make the iteration order of Python sets the same in every run.
         ("PYTHONHASHSEED", "0"),
-        (PORTABLE_WAITS_ENV_VAR, if use_portable_waits { "1" } else { "0" }),
+        (PORTABLE_MODE_ENV_VAR, if is_portable_mode() { "1" } else { "0" }),
         (SEED_ENV_VAR, &env::var(SEED_ENV_VAR).unwrap_or_default()),
     ]);
 
@@ -173,4 +173,9 @@ fn server_command(python: &Python, dir: &Path) -> Command {
     // student's file could shadow a module that the fork server imports.
     command.env("PYTHONPATH", dir).current_dir(dir);
     command
+}
+
+fn is_portable_mode() -> bool {
+    let is_requested = cfg!(debug_assertions) && env::var_os(PORTABLE_MODE_ENV_VAR).is_some();
+    !cfg!(target_os = "linux") || is_requested
 }

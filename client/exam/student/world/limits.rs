@@ -14,8 +14,7 @@ const MAX_IN_FLIGHT: usize = 1_000;
 pub const LIVELOCK_LIMIT: usize = 10_000;
 
 impl World {
-    /// Adds `turns` to the run time, and checks all limits. Used for expensive work outside the nodes, such as checking
-    /// an assertion.
+    /// Counts other work, such as checking an assertion, as if it had taken `turns` turns. Then checks all limits.
     pub fn charge_turns(&mut self, turns: usize) -> Result<(), StoryError> {
         self.counters.turns += turns;
         self.check_limits()
@@ -28,6 +27,7 @@ impl World {
     }
 
     pub fn check_limits(&self) -> Result<(), StoryError> {
+        // These two limits differ between the web page and `client exam`.
         let Limits { max_bytes, max_output_writes } = self.limits;
         if self.counters.bytes > max_bytes {
             let max_mb = max_bytes / MB;

@@ -2,18 +2,20 @@
 //! script of commands such as `crash 1`. Time advances only on a command, and each message stays in flight until the
 //! story delivers or drops it. The same story therefore always produces the same run.
 //!
-//! Each node has its own clock, so that a story can fire the timers of a single node. A *shared clock* measures the
-//! time of the whole cluster.
+//! There are three kinds of time, all in seconds:
+//! - Each node has its *own clock*, so that a story can fire the timers of a single node.
+//! - The *shared clock* is the time of the whole cluster. It advances in *rounds* of 10 ms.
+//! - The *event time* orders the events of all nodes in the history. It follows the shared clock, but also advances by
+//!   a microsecond per event, so that no two events have the same time.
 //!
 //! Each node loads the Python package `held` before the student's file. The package lets only one thread run at a time,
-//! and reports the node as *idle* when all its threads are blocked. To keep polling loops cheap, a sleep shorter than
-//! 50 ms ends at the next multiple of 50 ms, and a busy-wait loop runs one iteration per 50 ms. Consecutive short
-//! sleeps add up correctly, unless the node sends something between them (see `held/turns.py`).
+//! and reports when all threads are blocked. `held/turns.py` describes how sleeps and busy loops take virtual time.
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
-//! - `scheduler` advances the clock of one node, and `rounds` advances the shared clock.
-//! - `calls` turns the bytes that nodes send over the simulated `connections` into messages. `delivery` delivers or
-//!   drops them.
+//! - `scheduler` advances the clock of one node, and `reports` handles what its processes do meanwhile.
+//! - `rounds` advances the shared clock. `response_time` gives a node time to answer a call.
+//! - `open_close` opens and closes the simulated `connections`. `calls` turns the bytes that nodes send over them into
+//!   messages. `delivery` delivers or drops those.
 //! - `player` plays stories. It uses `commands` to execute commands, `claims` to check assertions, and `version` to
 //!   detect changes to the student's file.
 //! - `limits` aborts a story that uses too many resources.
@@ -26,8 +28,11 @@ mod control;
 mod delivery;
 mod fork_server;
 mod limits;
+mod open_close;
 pub mod player;
 mod processes;
+mod reports;
+mod response_time;
 mod rounds;
 mod scheduler;
 mod version;
@@ -56,8 +61,6 @@ use crate::terminal::output::Failure;
 const MIN_EVENT_GAP_SECONDS: f64 = 1e-6;
 /// The length of a *tick*. A node that is starting or has an unanswered call gets extra time, one tick at a time.
 const TICK_SECONDS: f64 = 0.05;
-/// The maximum number of extra ticks that a node gets to answer a call.
-const MAX_RESPONSE_TICKS: usize = 20;
 /// The index of the main process in [`VirtualTimeNode::processes`].
 const MAIN_PROCESS: usize = 0;
 const MB: usize = 1024 * 1024;
@@ -82,16 +85,17 @@ fn abort_run<T>(reason: impl fmt::Display) -> Result<T, StoryError> {
 pub struct VirtualTimeNode {
     /// The time on the node's own clock, in seconds.
     pub now: f64,
-    /// The number of seconds by which the node's clock is ahead of the shared clock.
+    /// The number of seconds by which `now` is ahead of the shared clock. It is updated from `now` before each round.
     clock_offset: f64,
-    /// True if the node has called another node since the scheduler last started to run it.
+    /// True if the node has sent an RPC to another node since the scheduler last started to run it.
     pub has_called_peer: bool,
     /// The control connection to each of the node's processes. The first is the main process: when it exits, the others
-    /// are killed, as in a container. An element is `None` while [`World::wait_until_idle`] is using the connection.
+    /// are killed, as in a container. An element is `None` while [`World::finish_turn`] is using the connection.
     processes: Vec<Option<ControlConnection>>,
     /// Child processes that have exited, but that their parents have not yet reaped.
     exited_pids: Vec<u32>,
-    /// The queued messages of each process, by process ID. They are sent when the process next runs.
+    /// For each process ID, the network events that have arrived for it, as commands for its control connection. They
+    /// are sent when the process next runs.
     inboxes: BTreeMap<u32, Vec<u8>>,
     /// The ID of the process that listens on each port.
     ports: BTreeMap<Port, u32>,
@@ -108,6 +112,14 @@ pub struct VirtualTimeNode {
 impl VirtualTimeNode {
     pub fn is_running(&self) -> bool {
         !self.processes.is_empty()
+    }
+
+    fn main_process(&self) -> Option<&ControlConnection> {
+        self.processes.get(MAIN_PROCESS)?.as_ref()
+    }
+
+    fn has_unread_inbox(&self) -> bool {
+        !self.inboxes.is_empty()
     }
 
     /// Returns the time at which the node's next timer expires.
@@ -197,7 +209,7 @@ impl World {
     /// Terminates all nodes, and resets the state for a new story.
     pub fn clear(&mut self) {
         for node in self.nodes.values() {
-            if let Some(Some(main_process)) = node.processes.first() {
+            if let Some(main_process) = node.main_process() {
                 self.fork_server.kill(main_process.pid);
             }
         }
@@ -224,7 +236,8 @@ impl World {
         self.nodes.entry(id).or_default()
     }
 
-    /// If all nodes have exited, returns the reason. Returns `None` if any node is still running.
+    /// If all nodes have exited, returns the reason, which completes the message "FILE does not start: …".
+    /// Returns `None` if any node is still running.
     pub fn exit_reason(&self) -> Option<&str> {
         if self.nodes.values().any(VirtualTimeNode::is_running) {
             return None;
@@ -234,8 +247,8 @@ impl World {
         Some(exception.unwrap_or("its nodes exit immediately"))
     }
 
-    /// Returns the time on the shared clock, in seconds since the start of the story. No future event has an earlier
-    /// time.
+    /// Returns the current event time, in seconds since the start of the story. It is ahead of the shared clock if
+    /// events have happened in this round. No future event has an earlier time.
     pub fn now(&self) -> f64 {
         self.counters.last_event_at.max(rounds_to_seconds(self.counters.rounds))
     }
@@ -263,7 +276,7 @@ impl World {
         LocalTime { node: id, seconds: self.node_or_default(id).now }
     }
 
-    /// Returns a unique timestamp on the shared clock for a new event.
+    /// Advances the event time, and returns it as the time of a new event.
     ///
     /// If the event belongs to a node, pass its `local_time`. The web page then shows the event with the node's time.
     fn allocate_event_time(&mut self, local_time: Option<LocalTime>) -> f64 {
@@ -277,17 +290,19 @@ impl World {
         at
     }
 
-    /// Records an event of a node.
-    fn record(&mut self, local_time: LocalTime, event: RunEvent) {
+    /// Records an event of a node, and returns its time.
+    fn record(&mut self, local_time: LocalTime, event: RunEvent) -> f64 {
         let at = self.allocate_event_time(Some(local_time));
         self.history.events.push((at, event));
+        at
     }
 
-    /// Records a node start or an injected fault.
-    fn record_disruption(&mut self, id: NodeId, event: RunEvent) {
+    /// Records a node start or an injected fault, and returns its time.
+    fn record_disruption(&mut self, id: NodeId, event: RunEvent) -> f64 {
         let local_time = self.local_time(id);
         let at = self.allocate_event_time(Some(local_time));
         self.history.record_disruption(at, event);
+        at
     }
 
     /// Parses bytes that a node has printed, and records the resulting events.
@@ -308,10 +323,9 @@ impl World {
     }
 
     fn record_output_event(&mut self, printed_at: LocalTime, event: RunEvent) {
-        let exception = if let RunEvent::Raised(_, exception) = &event { Some(exception.clone()) } else { None };
-        self.record(printed_at, event);
-        if let Some(exception) = exception {
-            self.history.record_exception(printed_at.node, self.counters.last_event_at, exception);
+        let at = self.record(printed_at, event.clone());
+        if let RunEvent::Raised(_, exception) = event {
+            self.history.record_exception(printed_at.node, at, exception);
         }
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A *story* is a script of commands such as `crash 1`, and a *claim* is an assertion in a story. A *step* is the
 //! number of a story line, starting at 1. The *trace* has one line for each command, claim, call and printed line.
+//! Its lines are `TapeLine`s, which the web page can display.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,8 +27,8 @@ use crate::stories;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
-/// Checking a claim scans the whole trace, so it counts towards the run-time limit in `limits.rs`. The limit's unit is
-/// a *turn*, the cost of resuming a process once. This constant converts trace lines to turns.
+/// Checking a claim scans the whole trace. For the run-time limit, this many lines cost as much as one turn of a
+/// process (see `limits.rs`).
 const TRACE_LINES_PER_TURN: usize = 100;
 /// The maximum displayed length of a message.
 const MAX_MESSAGE_CHARS: usize = 160;
@@ -97,7 +98,8 @@ impl StudentPlayer {
 
     /// Gives `client exam` direct access to the simulated cluster.
     pub fn world_mut(&mut self) -> &mut World {
-        // The caller may change the cluster. Clear the version, so that the next story starts from scratch.
+        // The caller may change the cluster, so the next story must start from scratch. With the version cleared,
+        // `run_story` takes the file for a changed one, and does that.
         self.version.clear();
         &mut self.world
     }
@@ -119,7 +121,8 @@ impl StudentPlayer {
 
         for (index, line) in lines.iter().enumerate().skip(self.executed_lines.len()) {
             let step = index + 1;
-            let result = match &line.says {
+            let Line { says: instruction, words: line_text, .. } = line;
+            let result = match instruction {
                 Instruction::Claim(claim) => self.check_claim(step, line, claim),
                 _ => self.execute_command(step, line),
             };
@@ -127,7 +130,7 @@ impl StudentPlayer {
                 self.end_with_error(line, error);
                 return;
             }
-            self.executed_lines.push(line.words.clone());
+            self.executed_lines.push(line_text.clone());
         }
         self.results.error = parse_error;
     }
@@ -140,17 +143,24 @@ impl StudentPlayer {
     }
 
     fn end_with_error(&mut self, line: &Line<StudentClaim>, error: StoryError) {
-        if !matches!(error, StoryError::InvalidLine(_)) {
-            self.results.is_invalid = true;
-            // Terminate the nodes, because one of them may be in an infinite loop.
-            self.world.clear();
-        }
-
-        self.results.error = Some(match error {
+        let message = match error {
             StoryError::InvalidLine(reason) => line.error_message(&reason),
-            StoryError::NotStarted(reason) => reason,
-            StoryError::Aborted(reason) => format!("Nothing was checked: {reason}"),
-        });
+            StoryError::NotStarted(reason) => {
+                self.invalidate_run();
+                reason
+            }
+            StoryError::Aborted(reason) => {
+                self.invalidate_run();
+                format!("Nothing was checked: {reason}")
+            }
+        };
+        self.results.error = Some(message);
+    }
+
+    fn invalidate_run(&mut self) {
+        self.results.is_invalid = true;
+        // Terminate the nodes, because one of them may be in an infinite loop.
+        self.world.clear();
     }
 
     fn check_claim(&mut self, step: usize, line: &Line<StudentClaim>, claim: &StudentClaim) -> Result<(), StoryError> {
@@ -159,10 +169,7 @@ impl StudentPlayer {
         self.world.charge_turns(trace.len() / TRACE_LINES_PER_TURN)?;
 
         let trace_texts: Vec<&str> = trace.iter().map(|(_, trace_line)| trace_line.text()).collect();
-        let finding = match claim.check_stored_string(&mut self.world)? {
-            Some(finding) => finding,
-            None => claim.check(trace_texts.iter().copied(), &self.world.leaders()),
-        };
+        let finding = claim.check(&trace_texts, &mut self.world)?;
 
         // A finding refers to trace lines by their index.
         let text_at = |index: usize| trace_texts[index];
@@ -175,15 +182,17 @@ impl StudentPlayer {
     }
 
     fn execute_command(&mut self, step: usize, line: &Line<StudentClaim>) -> Result<(), StoryError> {
-        let at = self.world.page_writer.last_line_time;
-        let result = self.world.execute(&line.says);
-        // A rejected command does not appear in the trace. After any other error, the events so far do.
-        if matches!(result, Err(StoryError::InvalidLine(_))) {
-            return result;
+        let command_line = story_line(self.world.page_writer.last_line_time, &line.words);
+        match self.world.execute(&line.says) {
+            Ok(()) => self.collect_results(step, command_line),
+            // A rejected command does not appear in the trace.
+            Err(error @ StoryError::InvalidLine(_)) => return Err(error),
+            // After any other error, the events so far do.
+            Err(error) => {
+                self.collect_results(step, command_line);
+                return Err(error);
+            }
         }
-        self.results.trace.push((step, story_line(at, &line.words)));
-        self.collect_results(step);
-        result?;
 
         // `lab` is the command that starts the cluster.
         if matches!(line.says, Instruction::Lab { .. })
@@ -194,9 +203,10 @@ impl StudentPlayer {
         Ok(())
     }
 
-    /// Adds the new events, messages and rule violations to the results.
-    fn collect_results(&mut self, step: usize) {
+    /// Adds a command to the results, with the events, messages and rule violations that it has caused.
+    fn collect_results(&mut self, step: usize, command_line: TapeLine) {
         let StudentPlayer { world, results, .. } = self;
+        results.trace.push((step, command_line));
         for node in ALL_NODES {
             world.flush_output(node);
         }
@@ -212,19 +222,20 @@ impl StudentPlayer {
             }
         }
 
-        results.message_log.record(step, &world.in_flight, |message| message_text(&mut world.history, message));
+        results.message_log.record(step, &world.in_flight, |message| message_text(&world.history, message));
     }
 
     /// Returns one line of text for each message that is currently in flight.
     pub fn in_flight_lines(&self) -> impl Iterator<Item = String> {
+        // `gone` is the step that has delivered or dropped a message.
         let in_flight = self.results.message_log.messages.iter().filter(|message| message.gone.is_none());
         in_flight.map(|InFlight { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
     }
 }
 
 /// Returns the text that is shown for a message, such as `request_vote(1, 2) = True` for a response.
-fn message_text(history: &mut History, message: &InFlightMessage) -> String {
-    let Some(call) = history.call_mut(message.call) else { return String::new() };
+fn message_text(history: &History, message: &InFlightMessage) -> String {
+    let Some(call) = history.calls.get(message.call) else { return String::new() };
     let text = match message.kind {
         MessageKind::Response { .. } => format!("{} = {}", call.request_text(), call.response_text()),
         _ => call.request_text(),
@@ -237,6 +248,7 @@ impl Player for StudentPlayer {
         STUDENT_STORIES
     }
 
+    /// A level is a story with a goal that the user must reach. There are none for a student's nodes.
     fn levels(&self) -> &'static [stories::NamedStory] {
         &[]
     }
@@ -258,7 +270,6 @@ impl Player for StudentPlayer {
         let verdict = if results.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
 
         let lines = results.trace.iter().map(|(step, line)| (*step, line));
-        // Stories for a student's nodes have no goal.
         let goal = None;
         let mut response =
             play::run_json(story, lines, &results.message_log.messages, verdict, goal, results.error.clone());

@@ -1,6 +1,7 @@
 //! Starts and stops the processes of a student's virtual-time nodes.
 //!
-//! A node starts as one *main process*, which may fork children.
+//! A node starts as one *main process*, which may fork children. Each node has its own clock, which advances only when
+//! the node is told to run. The *shared clock* is the time of the whole cluster.
 
 use std::{fs, io};
 
@@ -16,8 +17,8 @@ use crate::net::thread::spawn_error;
 /// The delay between the starts of two nodes. It imitates containers, which never start simultaneously. The value is
 /// not a multiple of 50 ms, so nodes that sleep for 50 ms in a loop wake up at different times.
 const START_STAGGER_SECONDS: f64 = 0.13;
-/// The maximum time to wait for a new node to listen on its port, in units of [`TICK_SECONDS`]. The total is shorter
-/// than an election timeout, so the wait does not trigger an election.
+/// The maximum time to wait for a new node to listen on its port, in ticks of 50 ms. The total of 5 s is shorter than
+/// an election timeout, so the wait does not trigger an election.
 const MAX_STARTUP_TICKS: usize = 100;
 
 impl World {
@@ -28,32 +29,34 @@ impl World {
                 let failure = spawn_error(&id.to_string(), &error);
                 return Err(StoryError::NotStarted(failure.message().to_string()));
             }
-            self.record_disruption(*id, RunEvent::Started(*id));
-            self.history.started_at.insert(*id, self.counters.last_event_at);
-            self.wait_until_idle(*id, MAIN_PROCESS)?;
+            let started_at = self.record_disruption(*id, RunEvent::Started(*id));
+            self.history.started_at.insert(*id, started_at);
+            self.finish_turn(*id, MAIN_PROCESS)?;
         }
 
-        // A node may sleep before it listens on its port. Run it once without advancing its clock, and then in small
-        // steps until it listens.
-        self.run_starting_nodes(nodes, 0.0)?;
-        for _ in 0..MAX_STARTUP_TICKS {
-            self.run_starting_nodes(nodes, TICK_SECONDS)?;
-        }
+        self.run_until_listening(nodes)?;
 
-        // Stagger the starts by giving each node a head start over the next node.
-        for (position, id) in nodes.iter().rev().enumerate() {
+        // Stagger the starts. Of three nodes, the third runs for 0 s, the second for 0.13 s, and the first for 0.26 s.
+        for (later_node_count, id) in nodes.iter().rev().enumerate() {
+            let head_start = START_STAGGER_SECONDS * later_node_count as f64;
             let now = self.node_or_default(*id).now;
-            self.run_node(*id, now + START_STAGGER_SECONDS * position as f64)?;
+            self.run_node(*id, now + head_start)?;
         }
         self.drain_inboxes()
     }
 
-    /// Gives `seconds` of run time to each of the nodes that does not yet listen on its port.
-    fn run_starting_nodes(&mut self, nodes: &[NodeId], seconds: f64) -> Result<(), StoryError> {
-        for id in nodes {
-            if matches!(self.history.nodes.get(id), Some(NodeState::Starting)) {
-                let now = self.node_or_default(*id).now;
-                self.run_node(*id, now + seconds)?;
+    /// Runs each node until it listens on its port, for at most [`MAX_STARTUP_TICKS`].
+    fn run_until_listening(&mut self, nodes: &[NodeId]) -> Result<(), StoryError> {
+        for tick in 0..=MAX_STARTUP_TICKS {
+            // The first pass runs the student's file up to where it blocks, which takes no virtual time. The further
+            // passes are for a node that sleeps before it listens.
+            let seconds = if tick == 0 { 0.0 } else { TICK_SECONDS };
+            for id in nodes {
+                let is_starting = matches!(self.history.nodes.get(id), Some(NodeState::Starting));
+                if is_starting {
+                    let now = self.node_or_default(*id).now;
+                    self.run_node(*id, now + seconds)?;
+                }
             }
         }
         Ok(())
@@ -67,19 +70,21 @@ impl World {
         fs::create_dir_all(&node_dir)?;
         fs::write(&file_copy, fs::read(&self.file)?)?;
 
-        // Reset the node's state, except for its clock and its number of starts.
+        // Only the clock and the number of starts survive a restart. The clock must not be behind the shared clock.
         let previous = std::mem::take(self.node_or_default(id));
-        let now = previous.now.max(rounds_to_seconds(self.counters.rounds));
+        let shared_time = rounds_to_seconds(self.counters.rounds);
+        let now = previous.now.max(shared_time);
         let start_count = previous.start_count + 1;
 
-        // These are the arguments of `live` in `held/node.py`.
-        let seed = start_count.to_string();
+        // Each start of a node gets different random numbers, but the same ones in every run.
+        let random_seed = start_count.to_string();
         let source_dir = self.file.parent().unwrap_or(&node_dir);
+        // The new process passes these arguments to `live` in `held/node.py`.
         let pid = self.fork_server.fork(&[
             &self.listener.port.to_string(),
             &self.listener.token,
             &id.0.to_string(),
-            &seed,
+            &random_seed,
             &file_copy.display().to_string(),
             &source_dir.display().to_string(),
         ])?;

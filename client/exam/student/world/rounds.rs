@@ -2,7 +2,8 @@
 //!
 //! The cluster has a *shared clock*, which advances in *rounds* of 10 ms. In a round, the messages that are due are
 //! delivered, and the nodes that have work run. Each node also has its own clock. That clock gets ahead of the shared
-//! clock when the node runs alone, for example on the `timer` command.
+//! clock when the node runs alone, for example on the `timer` command. Its lead is the node's `clock_offset`. A node
+//! keeps its lead while the shared clock advances.
 
 use std::time::Duration;
 
@@ -12,9 +13,9 @@ use super::{StoryError, VirtualTimeNode, World};
 use crate::exam::student::history::{Caller, NodeState};
 
 pub const ROUND_SECONDS: f64 = 0.01;
-/// In a round, a node runs until just before the next round.
+/// A node runs until just before the next round, so that a timer at the very start of that round does not fire yet.
 const RUN_SECONDS_PER_ROUND: f64 = 0.99 * ROUND_SECONDS;
-/// The tolerance for floating-point errors when a time is converted to a round number.
+/// The tolerance for floating-point errors, in rounds. For example, 0.07 / 0.01 is slightly more than 7.
 const EPSILON: f64 = 1e-6;
 /// The interval at which each node's `is_leader()` is polled.
 const LEADER_POLL_ROUNDS: u64 = 100;
@@ -23,17 +24,29 @@ pub fn rounds_to_seconds(rounds: u64) -> f64 {
     rounds as f64 * ROUND_SECONDS
 }
 
+fn seconds_to_rounds_up(seconds: f64) -> u64 {
+    (seconds / ROUND_SECONDS - EPSILON).ceil() as u64
+}
+
+fn seconds_to_rounds_down(seconds: f64) -> u64 {
+    (seconds / ROUND_SECONDS + EPSILON).floor() as u64
+}
+
 impl World {
     /// Advances time for all nodes. Each message arrives in the round after it was sent.
     pub fn run_for(&mut self, duration: Duration) -> Result<(), StoryError> {
         let end_round = self.round_after(duration.as_secs_f64());
-        while self.run_next_round(end_round)? {}
-        Ok(())
+        loop {
+            let has_time_left = self.run_next_round(end_round)?;
+            if !has_time_left {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns the number of the round that is `seconds` from now, rounded up.
     pub fn round_after(&self, seconds: f64) -> u64 {
-        self.counters.rounds + (seconds / ROUND_SECONDS - EPSILON).ceil() as u64
+        self.counters.rounds + seconds_to_rounds_up(seconds)
     }
 
     pub fn current_round(&self) -> u64 {
@@ -48,22 +61,23 @@ impl World {
     /// Skips to the next round in which a timer, a message or a leader poll is due, and runs that round. If nothing is
     /// due before `end_round`, advances the clocks to the start of `end_round` instead, and returns false.
     ///
-    /// Splitting a period of time into several shorter ones does not change the behaviour of the nodes.
+    /// `end_round` does not affect what happens in a round. Two runs of 1 s therefore equal one run of 2 s.
     pub fn run_next_round(&mut self, end_round: u64) -> Result<bool, StoryError> {
         self.update_clock_offsets();
         let round = self.next_due_round();
         if round >= end_round {
+            // If `end_round` has already passed, do not turn the shared clock back.
             self.advance_clocks_to(end_round.max(self.counters.rounds));
             return Ok(false);
         }
-        self.advance_clocks_to(round);
 
-        // Leave each message in `in_flight` until it is delivered. `deliver` closes a half-closed connection once none
-        // of its messages remain there, so removing them all first would close it too early.
-        while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= round) {
-            let message = self.in_flight.remove(index);
-            self.deliver(message)?;
-        }
+        self.run_round(round)?;
+        Ok(true)
+    }
+
+    fn run_round(&mut self, round: u64) -> Result<(), StoryError> {
+        self.advance_clocks_to(round);
+        self.deliver_due_messages(round)?;
         if round.is_multiple_of(LEADER_POLL_ROUNDS) {
             self.poll_leaders()?;
         }
@@ -72,13 +86,24 @@ impl World {
             self.nodes.iter().filter(|(_, node)| node.has_work_in(round)).map(|(id, _)| *id).collect();
         self.run_concurrently(&busy_nodes, RUN_SECONDS_PER_ROUND)?;
         self.advance_clocks_to(round + 1);
-        Ok(true)
+        Ok(())
+    }
+
+    fn deliver_due_messages(&mut self, round: u64) -> Result<(), StoryError> {
+        // Remove the messages one at a time. Suppose that a node has sent two and then closed the connection. `deliver`
+        // passes the close on once `in_flight` has no more of them, which must not happen after the first.
+        while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= round) {
+            let message = self.in_flight.remove(index);
+            self.deliver(message)?;
+        }
+        Ok(())
     }
 
     /// Updates the offset of each node whose clock has advanced independently of the shared clock.
     fn update_clock_offsets(&mut self) {
         let shared_time = rounds_to_seconds(self.counters.rounds);
         for node in self.nodes.values_mut() {
+            // Do not recompute an offset that is still right, because that could change it by a rounding error.
             if node.now != shared_time + node.clock_offset {
                 node.clock_offset = node.now - shared_time;
             }
@@ -124,10 +149,10 @@ impl VirtualTimeNode {
     /// Returns the round in which the node's next timer expires.
     fn next_timer_round(&self) -> Option<u64> {
         let shared_time = self.next_timer()? - self.clock_offset;
-        Some((shared_time / ROUND_SECONDS + EPSILON) as u64)
+        Some(seconds_to_rounds_down(shared_time))
     }
 
     fn has_work_in(&self, round: u64) -> bool {
-        !self.inboxes.is_empty() || self.next_timer_round().is_some_and(|timer_round| timer_round <= round)
+        self.has_unread_inbox() || self.next_timer_round().is_some_and(|timer_round| timer_round <= round)
     }
 }

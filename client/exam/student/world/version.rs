@@ -10,24 +10,38 @@ const MAX_MODULES: usize = 1_000;
 /// Returns a fingerprint that changes whenever the student's `file` or a Python module in its directory is saved.
 /// Modules in direct subpackages also count.
 pub fn file_version(file: &Path) -> String {
+    // The file is listed separately, because its name need not end in `.py`.
     let file_fingerprint = fingerprint(file).unwrap_or_default();
 
-    let dir = file.parent().unwrap_or(Path::new("."));
-    let packages = dir_entries(dir).filter(|path| path.join("__init__.py").is_file());
-    let paths = dir_entries(dir).chain(packages.flat_map(|package| dir_entries(&package)));
-    let modules = paths.filter(|path| path.extension().is_some_and(|extension| extension == "py")).take(MAX_MODULES);
-
-    let mut module_fingerprints: Vec<String> = modules.filter_map(|path| fingerprint(&path)).collect();
+    let modules = module_paths(file.parent().unwrap_or(Path::new(".")));
+    let mut module_fingerprints: Vec<String> = modules.iter().filter_map(|path| fingerprint(path)).collect();
     module_fingerprints.sort();
     file_fingerprint + &module_fingerprints.concat()
 }
 
-/// Returns the paths in `dir`, and skips what cannot be read.
-fn dir_entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
+/// Returns the Python files in `dir`, followed by those in its packages.
+fn module_paths(dir: &Path) -> Vec<PathBuf> {
+    let entries = dir_entries(dir);
+    let mut paths = entries.clone();
+    for entry in entries {
+        let is_package = entry.join("__init__.py").is_file();
+        if is_package {
+            paths.extend(dir_entries(&entry));
+        }
+    }
+
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "py"));
+    paths.truncate(MAX_MODULES);
+    paths
 }
 
-/// Returns the file's modification time and size as text.
+/// Returns the paths in `dir`, and skips what cannot be read.
+fn dir_entries(dir: &Path) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
+    entries.filter_map(Result::ok).map(|entry| entry.path()).collect()
+}
+
+/// Returns the file's modification time and size as text. It ends with a space, so that several can be concatenated.
 fn fingerprint(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok()?;
     let modified_at = metadata.modified().unwrap_or(UNIX_EPOCH);
