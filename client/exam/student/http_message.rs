@@ -23,6 +23,18 @@ struct Head {
     closes_connection: bool,
 }
 
+impl Head {
+    /// Returns the defaults that a lowercase start line implies. Headers may override them.
+    fn from_start_line(line: &str) -> Head {
+        // Responses with status 204 or 304 have no body.
+        let is_empty_response = line.starts_with("http/") && matches!(line.split(' ').nth(1), Some("204" | "304"));
+        Head {
+            body_length: if is_empty_response { BodyLength::Known(0) } else { BodyLength::Unknown },
+            closes_connection: line.contains("http/1.0"),
+        }
+    }
+}
+
 enum BodyLength {
     Unknown,
     Known(usize),
@@ -48,7 +60,7 @@ impl HttpMessage {
             BodyLength::Known(length) => {
                 source.take(length.min(MAX_BODY) as u64).read_to_end(&mut bytes)?;
                 if bytes.len() - head_len < length {
-                    return Err(truncated_error());
+                    return Err(invalid_message_error());
                 }
                 bytes[head_len..].to_vec()
             }
@@ -67,10 +79,7 @@ impl HttpMessage {
     /// Returns the raw request without its `Accept-Encoding` header. That header would make Python's server compress
     /// long responses, and this program cannot decompress them.
     pub fn bytes_without_accept_encoding(&self) -> Vec<u8> {
-        // Nodes may also send data that is not HTTP. It is stored with `bytes` equal to `body`, and has no head to
-        // filter.
-        let mut in_head = self.bytes.len() > self.body.len();
-
+        let mut in_head = self.has_head();
         let mut kept = Vec::new();
         for line in self.bytes.split_inclusive(|byte| *byte == b'\n') {
             if line.trim_ascii().is_empty() {
@@ -84,6 +93,11 @@ impl HttpMessage {
         kept
     }
 
+    /// Nodes may also send data that is not HTTP. `world/connections.rs` stores it with `bytes` equal to `body`.
+    fn has_head(&self) -> bool {
+        self.bytes.len() > self.body.len()
+    }
+
     /// Parses the request as an XML-RPC call. For any other HTTP request, returns a call with the request line as its
     /// method name and the body as its parameter, such as `POST /vote(BODY)`.
     pub fn to_method_call(&self) -> MethodCall {
@@ -91,6 +105,7 @@ impl HttpMessage {
             return call;
         }
 
+        // From `POST /vote HTTP/1.1`, keep `POST /vote`.
         let request_line = self.bytes.split(|byte| *byte == b'\n').next().unwrap_or_default();
         let method = String::from_utf8_lossy(request_line).split(" HTTP").next().unwrap_or_default().to_string();
         let body = String::from_utf8_lossy(&self.body).into_owned();
@@ -105,7 +120,7 @@ fn read_and_append_head(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::R
         let is_start_line = bytes.is_empty();
         let line = read_and_append_line(source, bytes, MAX_HEAD)?.to_ascii_lowercase();
         if !line.ends_with('\n') {
-            return if is_start_line { Ok(None) } else { Err(truncated_error()) };
+            return if is_start_line { Ok(None) } else { Err(invalid_message_error()) };
         }
         if line.trim().is_empty() {
             return Ok(Some(head));
@@ -117,14 +132,7 @@ fn read_and_append_head(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io::R
             }
             Some(("transfer-encoding", value)) if value.trim() == "chunked" => head.body_length = BodyLength::Chunked,
             Some(("connection", value)) => head.closes_connection = value.trim() == "close",
-            _ if is_start_line => {
-                // HTTP/1.0 closes the connection by default.
-                head.closes_connection = line.contains("http/1.0");
-                // Responses with status 204 or 304 have no body.
-                if line.starts_with("http/") && matches!(line.split(' ').nth(1), Some("204" | "304")) {
-                    head.body_length = BodyLength::Known(0);
-                }
-            }
+            _ if is_start_line => head = Head::from_start_line(&line),
             _ => {}
         }
     }
@@ -147,9 +155,9 @@ fn read_and_append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io:
         // A chunk starts with its size in hexadecimal. Extensions may follow after a `;`.
         let line = read_and_append_line(source, bytes, limit)?;
         let digits = line.split(';').next().unwrap_or_default().trim();
-        let size = usize::from_str_radix(digits, 16).map_err(|_| truncated_error())?;
+        let size = usize::from_str_radix(digits, 16).map_err(|_| invalid_message_error())?;
         if size > MAX_BODY - body.len() {
-            return Err(truncated_error());
+            return Err(invalid_message_error());
         }
         if size == 0 {
             break;
@@ -167,6 +175,7 @@ fn read_and_append_chunks(source: &mut impl BufRead, bytes: &mut Vec<u8>) -> io:
     Ok(body)
 }
 
-fn truncated_error() -> io::Error {
+/// The error for a message whose end cannot be found, because it is cut off, malformed or too large.
+fn invalid_message_error() -> io::Error {
     io::Error::new(io::ErrorKind::UnexpectedEof, "a message without its end")
 }

@@ -6,9 +6,10 @@
 //! - `stopwatch` measures the time since the start.
 //!
 //! `client play` and `client exam` run the nodes in virtual time, which advances only when a script commands it:
-//! - `world` controls the nodes. Each node loads the Python package `held` before the student's file.
+//! - `world` controls the nodes. Each node loads the Python package `held` before the student's file. It
+//!   holds the node's threads and clocks until the script lets them go on.
 //! - `virtual_time_output` reads the nodes' output.
-//! - `node_clocks` converts the times in the history to each node's own clock.
+//! - `node_clocks` converts the recorded times to each node's own clock.
 //!
 //! Both modes use the remaining modules:
 //! - `http_message` parses HTTP, and `traceback` parses Python exceptions.

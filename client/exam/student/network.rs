@@ -29,12 +29,6 @@ use crate::terminal::output::Failure;
 
 /// The port on which the assignment requires each node to listen.
 const LAB_PORT: &str = "1234";
-/// To force a split vote, [`Network::delay_vote_request`] delays the first candidate's request until a second candidate
-/// appears, for at most this many seconds. Their timers expire a few milliseconds apart, or more on a busy machine.
-const SPLIT_VOTE_MAX_WAIT: f64 = 0.7;
-/// The latency added to each vote request in a forced split vote. It is longer than the gap between the two candidates'
-/// timers, and shorter than any call timeout that students use.
-const SPLIT_VOTE_DELAY: Duration = Duration::from_millis(80);
 /// Each time the nodes have sent this many more bytes of requests, the older half of the recorded calls is discarded.
 /// About twice this size may therefore be stored. Responses are not counted.
 const MAX_RECORDED_BYTES: usize = 16 * 1024 * 1024;
@@ -134,16 +128,20 @@ impl Network {
         let parse_port = |word: &str| word.parse::<u16>().unwrap_or(0);
         let response = match words[..] {
             ["hello", sender] => return self.watch_process(parse_node(sender), stream),
-            ["call", sender, target, LAB_PORT, source_port] => {
-                self.resolve_lab_port(parse_node(sender), parse_node(target), parse_port(source_port))
+            ["call", sender, target, requested_port, source_port] => {
+                if requested_port == LAB_PORT {
+                    self.resolve_lab_port(parse_node(sender), parse_node(target), parse_port(source_port))
+                } else {
+                    self.resolve_other_port(parse_node(sender), parse_node(target), requested_port)
+                }
             }
-            ["call", sender, target, port, _] => self.resolve_other_port(parse_node(sender), parse_node(target), port),
-            ["serve", sender, LAB_PORT, port, scope] => {
-                self.record_serving(parse_node(sender), parse_port(port), scope);
-                "ok".to_string()
-            }
-            ["serve", sender, requested_port, port, _] => {
-                self.history().other_ports.insert((parse_node(sender), requested_port.to_string()), parse_port(port));
+            ["serve", sender, requested_port, actual_port, scope] => {
+                let node = parse_node(sender);
+                if requested_port == LAB_PORT {
+                    self.record_serving(node, parse_port(actual_port), scope);
+                } else {
+                    self.history().other_ports.insert((node, requested_port.to_string()), parse_port(actual_port));
+                }
                 "ok".to_string()
             }
             ["unseen", sender, ..] => {
@@ -230,9 +228,17 @@ impl Network {
             history.control_connections.remove(&node);
             history.record_stop(node, self.clock.now());
         }
-        result.map(drop)
+        result?;
+        Ok(())
     }
 }
+
+/// In a forced split vote, the first candidate's request waits at most this many seconds for a second candidate. The
+/// election timers of the two expire a few milliseconds apart, or more on a busy machine.
+const SPLIT_VOTE_MAX_WAIT: f64 = 0.7;
+/// The latency added to each vote request in a forced split vote. It is longer than the gap between the two candidates'
+/// timers, and shorter than any call timeout that students use.
+const SPLIT_VOTE_DELAY: Duration = Duration::from_millis(80);
 
 // The relay.
 impl Network {
@@ -246,6 +252,7 @@ impl Network {
             let mut recorded_call =
                 self.record_call(Caller::Node(from), to, message.to_method_call(), message.bytes.len());
 
+            // A call meets the fault that its link has now, even if the link changes while the call is delayed.
             let fault = self.history().link_faults.get(&(from, to)).copied();
             if recorded_call.is_vote_request() {
                 self.delay_vote_request(from);
@@ -281,11 +288,14 @@ impl Network {
 
     fn must_wait_for_second_candidate(&self, sender: NodeId, split_vote_at: f64) -> bool {
         let history = self.history();
-        let mut vote_requests = history.peer_calls(split_vote_at..).filter(|call| call.is_vote_request());
-        let first_request_at = vote_requests.clone().next().map_or(0.0, |call| call.at);
+        let vote_requests: Vec<&RecordedCall> =
+            history.peer_calls(split_vote_at..).filter(|call| call.is_vote_request()).collect();
+        let has_rival = vote_requests.iter().any(|call| call.from != Caller::Node(sender));
 
+        // The list can be empty, because it omits a node's requests to itself.
+        let first_request_at = vote_requests.first().map_or(0.0, |call| call.at);
         let has_time_left = self.clock.now() < first_request_at + SPLIT_VOTE_MAX_WAIT;
-        has_time_left && vote_requests.all(|call| call.from == Caller::Node(sender))
+        has_time_left && !has_rival
     }
 
     /// Calls a node in the role of the client, and waits up to `timeout` for the response.
@@ -351,10 +361,11 @@ fn find_actual_port(history: &History, target: NodeId, requested: &str) -> Optio
         return Some(*actual);
     }
 
-    // A UDP reply goes to the sender's source port. The operating system has assigned that port, so it needs no
-    // translation.
+    // The request may already name an actual port. For example, a UDP reply goes to the sender's source port, which the
+    // operating system has assigned.
     let port: u16 = requested.trim_end_matches("/udp").parse().ok()?;
-    history.other_ports.values().copied().find(|actual| *actual == port)
+    let is_already_actual = history.other_ports.values().any(|actual| *actual == port);
+    if is_already_actual { Some(port) } else { None }
 }
 
 /// Starts a thread that accepts connections. Each connection gets its own thread, which runs `handler`. All threads are
@@ -377,7 +388,8 @@ fn spawn_listener(
             let _ = start_thread(name, move || handler(&network, stream));
         }
     };
-    start_thread(name, accept_loop).map(drop)
+    start_thread(name, accept_loop)?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -401,7 +413,7 @@ mod tests {
     fn limits_pending_exception_events() {
         let network = Network::open().unwrap();
         let exception = "KeyError: ".repeat(100);
-        for _ in 0..2 * MAX_RECORDED_BYTES / exception.len() {
+        for _ in 0..2 * MAX_PENDING_EVENTS {
             network.record_exception(
                 NodeId(1),
                 PrintedException { text: exception.clone(), ends_thread: false, is_chained: false },

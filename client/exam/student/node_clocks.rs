@@ -30,15 +30,19 @@ impl NodeClocks {
     /// Records that the node's own clock showed `local` at the history time `at`.
     pub fn add_sample(&mut self, node: NodeId, at: f64, local: f64) {
         let samples = self.samples.entry(node).or_default();
-        let min_displayed = samples.last().map_or(local, |last| last.displayed + MIN_DISPLAYED_GAP);
-        samples.push(ClockSample { at, local, displayed: local.max(min_displayed) });
+        let displayed = match samples.last() {
+            Some(last) => local.max(last.displayed + MIN_DISPLAYED_GAP),
+            None => local,
+        };
+        samples.push(ClockSample { at, local, displayed });
     }
 
     pub fn has_samples(&self) -> bool {
         !self.samples.is_empty()
     }
 
-    /// Converts the history time `at` to the node's own clock.
+    /// Returns what the node's own clock showed at its last sample up to the history time `at`. The result is exact if
+    /// `at` is the time of one of the node's events.
     pub fn local_time(&self, node: NodeId, at: f64) -> f64 {
         self.latest_sample(node, at).map_or(at, |sample| sample.local)
     }

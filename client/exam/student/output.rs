@@ -28,7 +28,8 @@ pub fn first_line_len(output: &[u8]) -> Option<usize> {
         return None;
     }
 
-    // The limit may fall inside a character. Leave the bytes of that character for the next line.
+    // The limit may fall inside a character. Its first bytes then appear as invalid UTF-8 at the end of `head`. Leave
+    // them for the next line.
     let partial_char_len = head.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
     Some(MAX_LINE_BYTES - partial_char_len)
 }
@@ -52,6 +53,7 @@ impl OutputReader {
     /// the student, `copy_path` is replaced by `original_path` in each line.
     pub fn read(&self, node: NodeId, source: impl Read, copy_path: &str, original_path: &str, network: &Network) {
         let mut source = BufReader::new(source);
+        // If a long line is split, the first bytes of a cut character stay here for the next iteration.
         let mut pending = Vec::new();
         loop {
             let room = MAX_LINE_BYTES - pending.len();
@@ -75,7 +77,7 @@ impl OutputReader {
 
         // Escape control characters, so that they cannot affect the terminal.
         let escaped = plain(text);
-        if kind != LineKind::LibraryCode {
+        if kind != LineKind::LibraryFrame {
             (self.handler)(node, Some(&escaped));
         }
         *unpoisoned(self.last_line.lock()) = escaped;
@@ -100,10 +102,14 @@ mod tests {
     #[test]
     fn long_line_is_split_between_characters() {
         let Ok(network) = Network::open() else { panic!("no free port") };
+        // Each character has 3 bytes, so 666 of them fit into the first part.
         let line = "語".repeat(1000);
-        for (end, shown_end) in [(&b"\n"[..], ""), (b"", ""), (b"\xe8\xaa", "\u{fffd}")] {
+        let cut_character = &"語".as_bytes()[..2];
+        for (end, shown_end) in [("\n".as_bytes(), ""), (b"", ""), (cut_character, "\u{fffd}")] {
             let (sender, parts) = channel();
-            let reader = OutputReader::new(Box::new(move |_, part| drop(sender.send(part.map(str::to_owned)))));
+            let reader = OutputReader::new(Box::new(move |_, part| {
+                let _ = sender.send(part.map(str::to_owned));
+            }));
             reader.read(NodeId(1), line.as_bytes().chain(end), "copy.py", "node.py", &network);
             let parts: Vec<String> = parts.try_iter().flatten().collect();
             assert_eq!(parts, ["語".repeat(666), "語".repeat(334) + shown_end]);

@@ -1,33 +1,36 @@
 //! Converts the events of a student's nodes into lines for the web page. The page shows one column of lines per node,
-//! called a *lane*. The nodes run either in real time or in virtual time. In virtual time, each node has its own clock.
+//! called a *lane*. The submodule `calls` writes the lines for calls, and this file those for all other events.
 //!
-//! Each line has a text and JSON members, whose names the page's JavaScript defines:
-//! - `kind` is the type of the line, `call` is the text to display, and `words` is the string that a client appends, if
-//!   the call has one.
-//! - `shows` and `needs` are lists of keys. The page draws an arrow from a line that has a key in `shows` to each line
-//!   that has the same key in `needs`.
+//! A line is a `TapeLine`: a text, and JSON members whose names the page's JavaScript defines. `kind` is the type of
+//! the line, `call` is the text to display, and `words` is a string that the client has appended to the log.
 //!
-//! A call usually gets two lines: the request in the caller's lane, and the response in the callee's lane. The role and
-//! the term of a lane are inferred from the calls. A *leader poll* is a call of `is_leader()`.
+//! The page draws arrows from causes to effects. A cause lists *keys* in the member `shows`, and an effect lists keys
+//! in `needs`. A key is a name with a range of times. Two keys match if they have the same name, and the effect's time
+//! is within the cause's range.
 //!
-//! A time named `at` is in seconds since the start of the run (see `node_clocks.rs`).
+//! There are three kinds of time:
+//! - `at` is the time of an event in the history, in seconds since the start of the run.
+//! - The *wall time* is `at` plus the time at which the run started. Keys use it.
+//! - The *line time* is what the page shows. In real time, it is the wall time. In virtual time, each node has its own
+//!   clock, and the line time comes from that clock (see `node_clocks.rs`).
+
+mod calls;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_lab::http::xml_rpc::Value;
-use raft_lab::text::{TimeOfDay, cut, quote};
+use raft_lab::text::{TimeOfDay, cut};
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::fault::Fault;
 
-use super::history::{Caller, History, LineRef, RecordedCall, RunEvent};
+use super::history::{History, LineRef, RunEvent};
 use super::node_clocks::NodeClocks;
 use super::rules::Violation;
-use crate::page::causes::{append_request_key, cause_key, fault_cause_keys};
+use crate::page::causes::{cause_key, fault_cause_keys};
 use crate::page::details::millis_of_day;
 use crate::page::event_kinds::fault_members;
 use crate::page::line::{Lane, TapeLine};
-use crate::page::note::{self, WriteState};
+use crate::page::note;
 use crate::terminal::json::{Json, Members, members};
 
 /// Identical calls from one node within this many seconds are shown as one line. For example, the heartbeats to both
@@ -35,12 +38,7 @@ use crate::terminal::json::{Json, Members, members};
 const REPEATED_CALL_WINDOW: f64 = 1.0;
 /// Identical exceptions of one node within this many seconds are shown as one line.
 const REPEATED_EXCEPTION_WINDOW: f64 = 30.0;
-/// The maximum length of [`PageWriter::appended_strings`].
-const MAX_TRACKED_STRINGS: usize = 100;
-const MAX_SHOWN_STRING_CHARS: usize = 120;
 const MAX_SHOWN_EXCEPTION_CHARS: usize = 200;
-/// The page draws an arrow from a request to each response within this period.
-const RESPONSE_ARROW_MILLIS: u64 = 60_000;
 
 const FOLLOWER: &str = "FOLLOWER";
 const CANDIDATE: &str = "CANDIDATE";
@@ -73,13 +71,8 @@ enum RepeatKind {
 
 struct ShownLine {
     text: String,
-    at: f64,
-}
-
-/// Builds the result of the rule checks for the page. Each of the `violations` comes from
-/// [`PageWriter::violation_json`].
-pub fn verdict_json(violations: Vec<Json>, remark: &str) -> Json {
-    members! { lab: true, judged: true, broken: violations, remark: remark }.into()
+    /// The time on the node's own clock.
+    node_seconds: f64,
 }
 
 impl PageWriter {
@@ -93,24 +86,26 @@ impl PageWriter {
             match event {
                 RunEvent::CallStarted(number) => {
                     let Some(call) = history.call_mut(number) else { continue };
-                    self.track_appended_string(call);
-                    self.push_client_line(call, WriteState::Pending);
-                    self.push_request_line(call);
+                    self.on_call_started(call);
                 }
                 RunEvent::CallEnded(number) => {
                     let Some(call) = history.call_mut(number) else { continue };
-                    self.push_response_line(call);
-                    self.push_client_line(call, write_outcome(call));
+                    self.on_call_ended(call);
                 }
                 RunEvent::ResponseLost(number) => {
                     let Some(call) = history.call_mut(number) else { continue };
                     self.push_no_response_line(at, call);
                 }
                 RunEvent::Inactive(node, text) => {
-                    self.push_line(at, node, &format!("{node} {text}"), members! { kind: "silent", text: &*text });
+                    self.push_line(
+                        at,
+                        node,
+                        &format!("{node} {text}"),
+                        members! { kind: "silent", text: text.as_str() },
+                    );
                 }
                 RunEvent::Printed(node, text) => {
-                    let data = members! { kind: "printed", text: &*text };
+                    let data = members! { kind: "printed", text: text.as_str() };
                     self.push_line(at, node, &format!("{node} prints {text}"), data);
                 }
                 RunEvent::Started(node) => self.restart_lane(at, node),
@@ -136,6 +131,7 @@ impl PageWriter {
         let (requirement, question) = rule.split_once('\n').unwrap_or((rule, ""));
         let title = requirement.split(". ").next().unwrap_or_default().trim_end_matches('.');
 
+        // The page also shows violations of Raft's safety properties, so it calls the title `property`.
         Json::from(members! {
             property: title,
             why: message.as_str(),
@@ -149,149 +145,7 @@ impl PageWriter {
         let time = TimeOfDay(self.line_time(line.at, line.lane));
         Json::string(format_args!("{time} {}", line.text))
     }
-}
 
-// The lines for calls.
-impl PageWriter {
-    fn track_appended_string(&mut self, call: &RecordedCall) {
-        let Some(text) = call.appended_text() else { return };
-        self.appended_strings.push(text.to_string());
-        if self.appended_strings.len() > MAX_TRACKED_STRINGS {
-            self.appended_strings.remove(0);
-        }
-    }
-
-    /// Adds a line that shows the client's append and its outcome. Does nothing in real time, where the web server adds
-    /// the line.
-    fn push_client_line(&mut self, call: &RecordedCall, outcome: WriteState) {
-        if call.from != Caller::Client || !self.is_virtual_time() {
-            return;
-        }
-
-        let Some(text) = call.appended_text() else { return };
-        let quoted_string = quote(&cut(text, MAX_SHOWN_STRING_CHARS));
-        self.lines.push(note::line_for_write(self.last_line_time, &quoted_string, outcome));
-    }
-
-    /// Shows a request in the caller's lane, and updates the role of that lane.
-    fn push_request_line(&mut self, call: &RecordedCall) {
-        let Some(from) = call.calling_node() else { return };
-        if call.is_leader_poll() {
-            return;
-        }
-        let LineRef { at, text, .. } = call.request_line(from);
-        if self.should_skip_repeat(from, RepeatKind::Call, &text, at) {
-            return;
-        }
-
-        if call.is_vote_request() {
-            let lane = self.lane_mut(from);
-            lane.role = CANDIDATE;
-            lane.term = lane.term.max(requested_term(call));
-        } else if call.implies_leadership() {
-            self.show_as_leader(at, from, &format!("{from} leads"));
-        }
-
-        let quoted_string = self.quote_carried_string(call);
-        let sent_at_millis = millis_of_day(self.wall_time(at));
-        let shows = vec![cause_key(&text, sent_at_millis, sent_at_millis + RESPONSE_ARROW_MILLIS)];
-        let needs = if quoted_string.is_empty() { Vec::new() } else { vec![append_request_key(&quoted_string)] };
-        let data = members! {
-            kind: request_kind(call, &quoted_string),
-            call: &*call.request_text(),
-            words: &*quoted_string,
-            votes: 1,
-            shows: shows,
-            needs: needs,
-        };
-        self.push_line(at, from, &text, data);
-    }
-
-    /// Shows how a call has ended, normally in the callee's lane.
-    fn push_response_line(&mut self, call: &RecordedCall) {
-        let LineRef { at, text, .. } = call.response_line();
-        let calling_node = call.calling_node();
-
-        if call.exception_message().is_some() {
-            if self.should_skip_repeat(call.to, RepeatKind::FaultResponse, &text, at) {
-                return;
-            }
-        } else if call.is_leader_poll() {
-            // Nodes are polled every second, so show the reply only when the node becomes the leader.
-            if call.returned_truthy() {
-                self.show_as_leader(at, call.to, &text);
-            }
-            return;
-        }
-        if calling_node.is_some() && call.response.is_none() {
-            self.push_no_response_line(at, call);
-            return;
-        }
-
-        self.update_callee_lane(call);
-
-        let quoted_string = self.quote_carried_string(call);
-        let kind = response_kind(call, &quoted_string);
-        let data = match calling_node {
-            Some(from) => members! {
-                kind: kind,
-                call: &*call.response_text(),
-                peer: from.0,
-                words: &*quoted_string,
-                yes: call.is_accepted(),
-                needs: vec![self.cause_at(&call.request_line(from).text, call.at)],
-            },
-            // The call came from the client, so the arrow starts at the client's `append` line.
-            None => members! {
-                kind: kind,
-                call: &*format!("{} = {}", call.request_text(), call.response_text()),
-                peer: 0_u64,
-                words: &*quoted_string,
-                yes: call.returned_truthy(),
-                needs: vec![append_request_key(&quoted_string)],
-            },
-        };
-        self.push_line(at, call.to, &text, data);
-    }
-
-    /// Shows a missing response in the caller's lane, because the callee may be down.
-    fn push_no_response_line(&mut self, at: f64, call: &RecordedCall) {
-        let Some(from) = call.calling_node() else { return };
-        let text = format!("{} of {}: no answer", call.request_text(), call.to);
-        let data = members! { kind: "passes", call: &*text, peer: call.to, words: "" };
-        self.push_line(at, from, &format!("{from} {text}"), data);
-    }
-
-    /// Shows the callee as a follower if it has granted its vote, or has accepted the call of a leader.
-    fn update_callee_lane(&mut self, call: &RecordedCall) {
-        let lane = self.lane_mut(call.to);
-        if call.is_vote_request() && call.returned_truthy() {
-            lane.role = FOLLOWER;
-            lane.term = lane.term.max(requested_term(call));
-        } else if call.calling_node().is_some() && call.implies_leadership() && call.is_accepted() {
-            lane.role = FOLLOWER;
-        }
-    }
-
-    /// Unless the lane already shows a leader, changes its role, and adds the line `text`.
-    fn show_as_leader(&mut self, at: f64, node: NodeId, text: &str) {
-        let lane = self.lane_mut(node);
-        if lane.role != LEADER {
-            lane.role = LEADER;
-            self.push_line(at, node, text, members! { kind: "state", call: "leads" });
-        }
-    }
-
-    /// Returns the longest appended string that this call carries, in quotes, or an empty string if there is none.
-    fn quote_carried_string(&self, call: &RecordedCall) -> String {
-        let carried_strings = self.appended_strings.iter().filter(|text| !text.is_empty() && call.contains_text(text));
-        let Some(longest) = carried_strings.max_by_key(|text| text.len()) else { return String::new() };
-        quote(&cut(longest, MAX_SHOWN_STRING_CHARS))
-    }
-}
-
-// The lines for other events, and the helpers for all lines.
-impl PageWriter {
     /// Forgets the node's role, term and recent lines, and shows its start.
     fn restart_lane(&mut self, at: f64, node: NodeId) {
         self.lanes.remove(&node);
@@ -316,11 +170,12 @@ impl PageWriter {
     }
 
     fn push_exception_line(&mut self, at: f64, node: NodeId, exception: &str) {
-        if self.should_skip_repeat(node, RepeatKind::PrintedException, exception, at) {
+        if self.is_repeat(at, node, RepeatKind::PrintedException, exception) {
             return;
         }
+        self.remember_shown(at, node, RepeatKind::PrintedException, exception);
 
-        let data = members! { kind: "raised", call: &*cut(exception, MAX_SHOWN_EXCEPTION_CHARS), words: "" };
+        let data = members! { kind: "raised", call: cut(exception, MAX_SHOWN_EXCEPTION_CHARS).as_str(), words: "" };
         self.push_line(at, node, &format!("{node} prints {exception}"), data);
     }
 
@@ -338,32 +193,28 @@ impl PageWriter {
         self.lines.push(TapeLine::synthetic(time, lane, text, data));
     }
 
-    /// Returns true if the line repeats a recent one, and should be skipped. Otherwise records the line as shown.
-    fn should_skip_repeat(&mut self, node: NodeId, kind: RepeatKind, text: &str, at: f64) -> bool {
+    /// Returns true if the node's last line of this kind has the same text, and is recent.
+    fn is_repeat(&self, at: f64, node: NodeId, kind: RepeatKind, text: &str) -> bool {
+        let Some(last) = self.last_shown.get(&(node, kind)) else { return false };
         let window = if kind == RepeatKind::Call { REPEATED_CALL_WINDOW } else { REPEATED_EXCEPTION_WINDOW };
-        let at = self.clocks.displayed_time(node, at);
-        if let Some(last) = self.last_shown.get(&(node, kind))
-            && last.text == text
-            && at < last.at + window
-        {
-            return true;
-        }
+        last.text == text && self.clocks.displayed_time(node, at) < last.node_seconds + window
+    }
 
-        self.last_shown.insert((node, kind), ShownLine { text: text.to_string(), at });
-        false
+    fn remember_shown(&mut self, at: f64, node: NodeId, kind: RepeatKind, text: &str) {
+        let node_seconds = self.clocks.displayed_time(node, at);
+        self.last_shown.insert((node, kind), ShownLine { text: text.to_string(), node_seconds });
     }
 
     fn lane_mut(&mut self, node: NodeId) -> &mut Lane {
         self.lanes.entry(node).or_insert(Lane { node: node.0, term: 0, role: FOLLOWER })
     }
 
-    /// Returns a key for the `needs` member. It refers to the event `name` at time `at`.
+    /// Returns a key for the `needs` member. It refers to the cause `name`, and its range is the single time `at`.
     fn cause_at(&self, name: &str, at: f64) -> Json {
         let millis = millis_of_day(self.wall_time(at));
         cause_key(name, millis, millis)
     }
 
-    /// Returns the time that the page shows for an event of `node` at time `at`.
     fn line_time(&self, at: f64, node: NodeId) -> Duration {
         self.wall_time(self.clocks.displayed_time(node, at))
     }
@@ -378,43 +229,11 @@ impl PageWriter {
     }
 }
 
-/// Returns the `kind` of a request's line. `carried_string` is empty if the call carries no appended string.
-fn request_kind(call: &RecordedCall, carried_string: &str) -> &'static str {
-    if call.is_vote_request() {
-        "voteSelf"
-    } else if carried_string.is_empty() {
-        "beatSent" // an empty heartbeat
-    } else {
-        "passes" // a call that passes on an appended string
-    }
-}
-
-/// Like [`request_kind`], for the line of the response.
-fn response_kind(call: &RecordedCall, carried_string: &str) -> &'static str {
-    if call.exception_message().is_some() {
-        "raised"
-    } else if call.is_vote_request() {
-        if call.returned_truthy() { "granted" } else { "denied" }
-    } else if carried_string.is_empty() && call.is_accepted() {
-        "beatHeard" // an empty heartbeat was accepted
-    } else {
-        "took" // any other response
-    }
-}
-
-/// Returns the outcome of a call that has ended, for the client's line.
-fn write_outcome(call: &RecordedCall) -> WriteState {
-    if call.returned_truthy() {
-        WriteState::Done(None)
-    } else {
-        WriteState::Failed(format!("{} says {}", call.to, call.response_text()))
-    }
-}
-
-/// Returns the term of a vote request, or 0 if the first parameter is not a valid term.
-fn requested_term(call: &RecordedCall) -> u64 {
-    let Some(Value::Int(term)) = call.request.params.first() else { return 0 };
-    u64::try_from(*term).unwrap_or_default()
+/// Builds the result of the rule checks for the page. Each of the `violations` comes from
+/// [`PageWriter::violation_json`].
+pub fn verdict_json(violations: Vec<Json>, remark: &str) -> Json {
+    // `lab` marks a student's nodes, and `judged` says that the rules have been checked.
+    members! { lab: true, judged: true, broken: violations, remark: remark }.into()
 }
 
 #[cfg(test)]

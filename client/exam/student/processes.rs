@@ -39,7 +39,7 @@ const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that a node gets to terminate its child processes and exit, before it is killed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// A seed for Python's `random` that makes a node's first election timeout short.
+/// A seed for Python's `random` that makes a node's first election timeout short: the first random number is 0.012.
 const SHORT_TIMEOUT_SEED: &str = "31";
 /// Sent in place of a seed. The process runs the student's file without seeding `random`.
 const NO_SEED: &str = "-";
@@ -140,18 +140,21 @@ impl Processes {
     /// Waits until each process has loaded its modules and opened its control connection.
     fn wait_until_connected(&mut self, nodes: &[NodeId], deadline: Instant) -> Result<(), Failure> {
         while !nodes.iter().all(|node| self.network.history().control_connections.contains_key(node)) {
-            let exited = nodes.iter().find(|node| self.has_exited(**node));
-            if let Some(node) = exited {
-                self.stop(*node);
+            if let Some(exited_node) = nodes.iter().find(|node| self.has_exited(**node)) {
+                self.stop(*exited_node);
+                return Err(self.python_failure());
             }
-            if exited.is_some() || Instant::now() > deadline {
-                let last_line = self.output.last_line();
-                return Err(Failure::Failed(format!("python3 failed before it ran the file: {last_line}")));
+            if Instant::now() > deadline {
+                return Err(self.python_failure());
             }
 
             thread::sleep(POLL_INTERVAL);
         }
         Ok(())
+    }
+
+    fn python_failure(&self) -> Failure {
+        Failure::Failed(format!("python3 failed before it ran the file: {}", self.output.last_line()))
     }
 
     /// Starts the node's process, and a thread that reads its output.
@@ -189,16 +192,18 @@ impl Processes {
 
         let source_dir = self.file.parent().unwrap_or(home);
         let variables: [(&str, OsString); 13] = [
-            // The first four variables imitate a container of the Docker image `python`.
+            // As in a container of the Docker image `python`.
             ("HOSTNAME", node.to_string().into()),
             ("HOME", home.into()),
             ("LANG", "C.UTF-8".into()),
             ("PYTHON_VERSION", self.python.version.clone().into()),
+            // Python finds `sitecustomize.py` here.
             ("PYTHONPATH", self.temp_dir.path.clone().into()),
             ("PYTHONDONTWRITEBYTECODE", "1".into()),
             ("PYTHONUNBUFFERED", "1".into()),
             ("PYTHONIOENCODING", "utf-8".into()),
             ("TMPDIR", home.into()),
+            // The directory that contains the directories of all nodes.
             ("RAFT_LAB_FOLDER", self.temp_dir.path.clone().into()),
             // `lab_network.py` adds this directory to the import path, for modules next to the student's file.
             ("RAFT_LAB_BESIDE", source_dir.into()),
@@ -225,7 +230,7 @@ impl Processes {
     /// Pauses the node and its child processes. The standard library cannot send SIGSTOP and SIGCONT, so a shell sends
     /// them. The shell has its own process group, so that it survives Ctrl-C and always resumes the node.
     pub fn pause(&self, node: NodeId, duration: Duration) -> Result<(), Failure> {
-        // Each node leads its own process group, so the group ID equals its process ID.
+        // `lab_network.py` gives each node its own process group, whose ID equals the node's process ID.
         let Some(process_group) = self.running.get(&node).map(Child::id) else { return Ok(()) };
         let seconds = duration.as_secs_f64();
         let script = format!("kill -STOP -{process_group} && sleep {seconds}; kill -CONT -{process_group}");

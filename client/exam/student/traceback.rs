@@ -56,10 +56,12 @@ pub fn is_network_error(text: &str) -> bool {
 pub enum LineKind {
     /// A line that is not part of a traceback.
     Text,
-    /// The header of a traceback, or a line of a stack frame in the student's file or in a module next to it.
-    StudentCode,
+    /// The header of a traceback, or a header or separator of an exception group.
+    Header,
+    /// A line of a stack frame in the student's file or in a module next to it.
+    StudentFrame,
     /// A line of a stack frame in library code.
-    LibraryCode,
+    LibraryFrame,
     /// The last line of a traceback.
     Exception(PrintedException),
 }
@@ -69,9 +71,10 @@ pub enum LineKind {
 enum Section {
     #[default]
     OutsideTraceback,
-    /// After the header of a traceback, or in a stack frame of the student's code.
-    StudentCode,
-    LibraryCode,
+    /// In a traceback, before its first stack frame.
+    AfterHeader,
+    StudentFrame,
+    LibraryFrame,
 }
 
 /// The state of the traceback parser. Other threads may print between the lines of a traceback.
@@ -91,71 +94,86 @@ pub struct TracebackParser {
 impl TracebackParser {
     /// Classifies the next line of a node's output.
     pub fn classify(&mut self, line: &str, student_file: &Path) -> LineKind {
-        // The lines of an exception group are indented. For a line that is not, `unindented` is empty.
-        let unindented = line.strip_prefix("  ").unwrap_or_default().trim_start();
-        if starts_group(unindented) {
+        // All lines of an exception group are indented.
+        if let Some(rest) = line.strip_prefix("  ")
+            && let Some(kind) = self.classify_group_line(rest.trim_start(), student_file)
+        {
+            return kind;
+        }
+
+        // Any other line ends a group. In the middle of a traceback it does not, because another thread has printed it.
+        if !self.in_traceback() {
+            self.in_group = false;
+        }
+        self.classify_without_margin(line, student_file)
+    }
+
+    /// Classifies a line whose indentation has been removed. Returns `None` if it is not part of an exception group.
+    fn classify_group_line(&mut self, line: &str, student_file: &Path) -> Option<LineKind> {
+        if starts_group(line) {
             // Report only the exceptions inside the group, not the group itself.
             self.in_group = true;
-            self.section = Section::StudentCode;
-            return LineKind::StudentCode;
+            self.section = Section::AfterHeader;
+            return Some(LineKind::Header);
+        }
+        if !self.in_group {
+            return None;
         }
 
-        if self.in_group {
-            if let Some(after_margin) = unindented.strip_prefix("| ") {
-                return self.classify_without_margin(after_margin, student_file);
-            }
-            if unindented == "|" || unindented.starts_with("+-") {
-                // A numbered separator starts the next exception, so treat it like a traceback header. The real header
-                // is missing if the exception was created but never raised.
-                let is_numbered = unindented.contains(|c: char| c.is_ascii_digit());
-                self.section = if is_numbered { Section::StudentCode } else { Section::OutsideTraceback };
-                self.location.clear();
-                return LineKind::StudentCode;
-            }
-            // A line without a margin ends the group, unless another thread printed it in the middle of a traceback.
-            self.in_group = self.in_traceback();
+        if let Some(after_margin) = line.strip_prefix("| ") {
+            return Some(self.classify_without_margin(after_margin, student_file));
         }
-
-        self.classify_without_margin(line, student_file)
+        if line == "|" || line.starts_with("+-") {
+            // A numbered separator starts the next exception, so treat it like a traceback header. The real header is
+            // missing if the exception was created but never raised.
+            let is_numbered = line.contains(|c: char| c.is_ascii_digit());
+            self.section = if is_numbered { Section::AfterHeader } else { Section::OutsideTraceback };
+            self.location.clear();
+            return Some(LineKind::Header);
+        }
+        None
     }
 
     /// Classifies a line that does not have the left margin of an exception group.
     fn classify_without_margin(&mut self, line: &str, student_file: &Path) -> LineKind {
         if line.ends_with("Traceback (most recent call last):") {
-            self.section = Section::StudentCode;
+            self.section = Section::AfterHeader;
             self.location.clear();
-            return LineKind::StudentCode;
+            return LineKind::Header;
         }
 
         // A stack frame starts with `  File "PATH", line POSITION`. An example of a position is `45, in beats`.
         if let Some(frame) = line.strip_prefix("  File \"")
             && let Some((path, position)) = frame.split_once("\", line ")
         {
-            // Treat a frame without a traceback header as ordinary output if it names a function. A frame that names no
-            // function belongs to a syntax error, which Python prints without a header.
+            // Python prints frames without a header in two cases. Those of `traceback.print_stack()` name a function,
+            // and are ordinary output. The frame of a syntax error names none, and starts a traceback.
             if !self.in_traceback() && position.contains(", in ") {
                 return self.classify_as_text(line);
             }
             return self.start_frame(Path::new(path), position, student_file);
         }
 
+        // An indented line is the source code of the current frame.
+        let is_indented = line.starts_with("  ");
         match self.section {
-            // An indented line is the source code of the current frame.
-            Section::StudentCode if line.starts_with("  ") => LineKind::StudentCode,
-            Section::LibraryCode if line.starts_with("  ") => LineKind::LibraryCode,
-            Section::StudentCode | Section::LibraryCode if starts_with_exception_name(line) => self.end_traceback(line),
+            Section::OutsideTraceback => self.classify_as_text(line),
+            Section::AfterHeader | Section::StudentFrame if is_indented => LineKind::StudentFrame,
+            Section::LibraryFrame if is_indented => LineKind::LibraryFrame,
+            _ if starts_with_exception_name(line) => self.end_traceback(line),
+            // Another thread has printed this line.
             _ => self.classify_as_text(line),
         }
     }
 
     fn start_frame(&mut self, path: &Path, position: &str, student_file: &Path) -> LineKind {
         if is_student_code(path, student_file) {
-            self.section = Section::StudentCode;
+            self.section = Section::StudentFrame;
             self.location = format!(" (line {position})");
-            LineKind::StudentCode
+            LineKind::StudentFrame
         } else {
-            self.section = Section::LibraryCode;
-            LineKind::LibraryCode
+            self.section = Section::LibraryFrame;
+            LineKind::LibraryFrame
         }
     }
 
@@ -178,11 +196,14 @@ impl TracebackParser {
             self.is_chained = true;
         }
 
-        // Python prints `Exception in thread Thread-1 (beats):` only once for a chain of tracebacks. The lines between
-        // chained tracebacks are empty or end with a colon, so such lines must not reset `ends_thread`.
-        if line.ends_with(':') {
-            self.ends_thread |= line.contains("Exception in thread ");
-        } else if !self.in_traceback() && !line.is_empty() {
+        if line.ends_with(':') && line.contains("Exception in thread ") {
+            self.ends_thread = true;
+        }
+
+        // Python prints that header only once for a chain of tracebacks, so it applies until ordinary output follows.
+        // The lines between chained tracebacks are empty or end with a colon.
+        let may_be_inside_chain = self.in_traceback() || line.is_empty() || line.ends_with(':');
+        if !may_be_inside_chain {
             self.ends_thread = false;
         }
         LineKind::Text
@@ -236,7 +257,7 @@ mod tests {
         let mut exceptions = Vec::new();
         for line in output.lines() {
             let kind = parser.classify(line, Path::new(FILE));
-            if kind != LineKind::LibraryCode {
+            if kind != LineKind::LibraryFrame {
                 shown_lines.push(line);
             }
             if let LineKind::Exception(PrintedException { text, ends_thread, .. }) = kind {
@@ -267,6 +288,7 @@ mod tests {
             ];
             let library_frame =
                 "  File \"/home/jane/.pyenv/python3.11/socket.py\", line 827, in connect\n    x = y()\n     ^^^";
+            // Put a library frame after the header, and another before the exception.
             let mut output = shown_lines.to_vec();
             output.insert(1, library_frame);
             output.insert(7, library_frame);
@@ -276,6 +298,7 @@ mod tests {
 
     #[test]
     fn finds_each_exception_in_a_group() {
+        // The last five lines are ordinary output that resembles a group.
         let output = format!(
             "Exception in thread Thread-1 (main):
   + Exception Group Traceback (most recent call last):
@@ -305,12 +328,19 @@ follower"
     fn marks_only_uncaught_exceptions_as_ending_thread() {
         let traceback =
             |error| format!("Traceback (most recent call last):\n  File \"{FILE}\", line 1, in f\n    f()\n{error}\n");
-        let (first, second) = (traceback("KeyError: 1"), traceback("Late"));
+        let key_error = traceback("KeyError: 1");
+        let late_error = traceback("Late");
+        let thread_header = "Exception in thread Thread-1 (beats):";
         let chain_separator = "\nDuring handling of the above exception, another exception occurred:\n\n";
-        let (uncaught, thread_header) = ("KeyError (line 1, in f): 1!", "Exception in thread Thread-1 (beats):");
         for (output, expected) in [
-            (format!("{thread_header}\n{first}{chain_separator}{second}"), vec![uncaught, "Late (line 1, in f)!"]),
-            (format!("{thread_header}\n{first}goes on\n{second}"), vec![uncaught, "Late (line 1, in f)"]),
+            (
+                format!("{thread_header}\n{key_error}{chain_separator}{late_error}"),
+                ["KeyError (line 1, in f): 1!", "Late (line 1, in f)!"],
+            ),
+            (
+                format!("{thread_header}\n{key_error}goes on\n{late_error}"),
+                ["KeyError (line 1, in f): 1!", "Late (line 1, in f)"],
+            ),
         ] {
             assert_eq!(parse_output(&output).1, expected, "{output}");
         }

@@ -12,8 +12,8 @@ use super::traceback::{LineKind, TracebackParser};
 /// The output parser for one node. Each restart of the node gets a new parser.
 pub struct VirtualTimeOutput {
     node: NodeId,
-    /// The node's working directory, which contains the copy of the student's file that the node runs.
-    home: PathBuf,
+    /// Contains the copy of the student's file that the node runs.
+    working_dir: PathBuf,
     /// The student's file.
     original_file: PathBuf,
     /// Output since the last newline.
@@ -23,10 +23,10 @@ pub struct VirtualTimeOutput {
 }
 
 impl VirtualTimeOutput {
-    pub fn new(node: NodeId, home: PathBuf, original_file: PathBuf) -> VirtualTimeOutput {
+    pub fn new(node: NodeId, working_dir: PathBuf, original_file: PathBuf) -> VirtualTimeOutput {
         VirtualTimeOutput {
             node,
-            home,
+            working_dir,
             original_file,
             partial_line: Vec::new(),
             traceback_parser: TracebackParser::default(),
@@ -34,7 +34,8 @@ impl VirtualTimeOutput {
         }
     }
 
-    /// Appends `data` to the buffered output, and returns the events for all complete lines.
+    /// Appends `data` to the buffered output, and returns the events for all complete lines. A very long line is split
+    /// into several.
     pub fn feed(&mut self, data: &[u8]) -> Vec<RunEvent> {
         let mut text = std::mem::take(&mut self.partial_line);
         text.extend_from_slice(data);
@@ -53,8 +54,8 @@ impl VirtualTimeOutput {
         events
     }
 
-    /// Parses any unterminated output as a complete line. Discards an unfinished traceback: a node prints a traceback
-    /// without a pause, so a later line is not its exception.
+    /// Parses any unterminated output as a complete line. Called when the node has paused or stopped. Python prints a
+    /// traceback without a pause, so an unfinished one will not be continued, and is discarded.
     pub fn flush(&mut self) -> Option<RunEvent> {
         let text = std::mem::take(&mut self.partial_line);
         let event = if text.is_empty() { None } else { self.parse_line(&String::from_utf8_lossy(&text)) };
@@ -77,15 +78,15 @@ impl VirtualTimeOutput {
                 self.last_exception = Some(exception.text.clone());
                 Some(RunEvent::Raised(self.node, exception))
             }
-            LineKind::StudentCode | LineKind::LibraryCode => None,
+            LineKind::Header | LineKind::StudentFrame | LineKind::LibraryFrame => None,
         }
     }
 
     /// Shows the student's file instead of its copy, and `~` instead of the working directory.
     fn hide_temporary_paths(&self, line: &str) -> String {
-        let file_copy = self.home.join(self.original_file.file_name().unwrap_or_default());
+        let file_copy = self.working_dir.join(self.original_file.file_name().unwrap_or_default());
         line.replace(&file_copy.display().to_string(), &self.original_file.display().to_string())
-            .replace(&self.home.display().to_string(), "~")
+            .replace(&self.working_dir.display().to_string(), "~")
     }
 }
 
@@ -95,6 +96,7 @@ mod tests {
 
     #[test]
     fn long_line_is_split_between_characters() {
+        // The 9,000 bytes give 5 parts of at most 2,000 bytes. Feeding 700 bytes at a time also cuts characters.
         let line = "語я🙂".repeat(1000);
         let mut output = VirtualTimeOutput::new(NodeId(1), "/home".into(), "node.py".into());
         let events = format!("{line}\n").as_bytes().chunks(700).flat_map(|data| output.feed(data)).collect::<Vec<_>>();
