@@ -72,7 +72,7 @@ fn check_before_election(world: &mut World) -> Result<Trial<'_>, CheckError> {
     for term in [FIRST_TERM + 1, FIRST_TERM + 2] {
         let new_term_request = ask_student_for_vote(&mut trial, term, NodeId(3))?;
         if !new_term_request.returned_truthy() {
-            inconclusive_if_parameters_swapped(&mut trial)?;
+            inconclusive_if_term_not_first(&mut trial)?;
             let earlier_calls = vec![first_vote.evidence_line(""), rival_request.evidence_line("")];
             return fail_for_denied_vote(&mut trial, term, &new_term_request, earlier_calls);
         }
@@ -103,7 +103,7 @@ fn fail_for_denied_vote<T>(
 /// Checks that the candidate that has sent `own_request` does not vote for another node in the same term. It cannot win
 /// the election, because both stubs deny their votes.
 fn check_during_election(trial: &mut Trial, own_request: &RecordedCall) -> Result<(), CheckError> {
-    inconclusive_if_parameters_swapped(trial)?;
+    inconclusive_if_term_not_first(trial)?;
     let Some(&Value::Int(term)) = own_request.request.params.first() else {
         return own_request.inconclusive_as_custom_call();
     };
@@ -160,7 +160,7 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     let old_term = 3;
     let old_term_request = ask_student_for_vote(&mut trial, old_term, NodeId(3))?;
     if old_term_request.returned_truthy() {
-        inconclusive_if_parameters_swapped(&mut trial)?;
+        inconclusive_if_term_not_first(&mut trial)?;
         let evidence = vec![first_vote.evidence_line(""), old_term_request.evidence_line("an older term")];
         let message = format!("{STUDENT_NODE} votes in term {old_term} after term {FIRST_TERM}");
         let claim = format!("never 1: request_vote({old_term}, 3) = True");
@@ -216,7 +216,7 @@ fn inconclusive_if_unanswered(trial: &Trial, call: &RecordedCall) -> Result<(), 
 
 fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
     let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
-    inconclusive_if_parameters_swapped(trial)?;
+    inconclusive_if_term_not_first(trial)?;
     trial.fail_with_violation(violation)
 }
 
@@ -235,7 +235,7 @@ pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<Recorde
 
 /// Makes the check inconclusive if the node seems not to expect the term first, as in `request_vote(CANDIDATE, TERM)`.
 /// It would then misread the check's requests. Its own vote request shows the order, so this waits for an election.
-fn inconclusive_if_parameters_swapped(trial: &mut Trial) -> Result<(), CheckError> {
+fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
     // The wait is not needed to reproduce a failure, so leave it out of the script.
     trial.without_recording(|trial| {
         // Ignore an abort during this wait. It must not discard a failure that the caller has already observed.

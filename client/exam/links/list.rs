@@ -43,7 +43,7 @@ struct ParsedLine {
 pub fn find_submissions(text: &str) -> Vec<Submission> {
     let lines = join_wrapped_stories(&mail::restore_lines(text));
     // Lines that are wrapped with a final `=` suggest that a mail program has encoded the text, including the names.
-    let is_mail_encoded = mail::has_soft_breaks(text);
+    let has_soft_breaks = mail::has_soft_breaks(text);
 
     let mut student_lines = &lines[..];
     if let Some(index) = find_header(&lines) {
@@ -55,7 +55,7 @@ pub fn find_submissions(text: &str) -> Vec<Submission> {
     // The latest name, as long as no link has been found for it.
     let mut pending_name: Option<String> = None;
     for line in student_lines {
-        let ParsedLine { name, fragments } = parse_line(line, is_mail_encoded);
+        let ParsedLine { name, fragments } = parse_line(line, has_soft_breaks);
 
         if name.is_some() {
             // The next student begins here, so the previous one has submitted no link.
@@ -95,7 +95,7 @@ fn looks_like_header(line: &str) -> bool {
 }
 
 /// Finds the links in a line. The name is the first text before, between or after them that is more than punctuation.
-fn parse_line(line: &str, is_mail_encoded: bool) -> ParsedLine {
+fn parse_line(line: &str, has_soft_breaks: bool) -> ParsedLine {
     let mut fragments = Vec::new();
     let mut other_texts = Vec::new();
     let mut rest = line;
@@ -106,7 +106,7 @@ fn parse_line(line: &str, is_mail_encoded: bool) -> ParsedLine {
     }
     other_texts.push(rest);
 
-    let mut names = other_texts.into_iter().map(|text| extract_name(&mail::decode_name(text, is_mail_encoded)));
+    let mut names = other_texts.into_iter().map(|text| extract_name(&mail::decode_name(text, has_soft_breaks)));
     let name = names.find(|name| !name.is_empty());
     ParsedLine { name: name.map(abbreviate_name), fragments: without_repetitions(&fragments) }
 }

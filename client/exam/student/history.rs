@@ -315,7 +315,7 @@ impl RecordedCall {
 
     /// Returns true if the method's name shows that only a leader makes this call, such as `send_heartbeat` or
     /// `append_entries`. This is stricter than [`Self::is_heartbeat`].
-    pub fn implies_leadership(&self) -> bool {
+    pub fn is_leader_only_call(&self) -> bool {
         let name = self.request.method.to_lowercase();
         name.contains("heartbeat") || name.contains("append")
     }
@@ -400,7 +400,7 @@ impl RecordedCall {
         matches!(&self.response, Some(MethodResponse::Fault(reason)) if reason.contains("cannot marshal None"))
     }
 
-    pub fn confirms_leadership(&self) -> bool {
+    pub fn is_poll_returning_true(&self) -> bool {
         self.is_leader_poll() && self.returned_truthy()
     }
 

@@ -248,7 +248,7 @@ fn first_sign_of_leadership<'a>(
         if is_call_to_peer(node, call) && call.request.method == "heartbeat" {
             return Some(SignOfLeadership { call, since: call.at, remark: "only a leader does this" });
         }
-        if call.to == node && call.confirms_leadership() {
+        if call.to == node && call.is_poll_returning_true() {
             // Use the time of the reply, because the node may have won while the call was pending.
             let replied_at = call.ended_at?;
             return Some(SignOfLeadership { call, since: replied_at, remark: "this must be False" });

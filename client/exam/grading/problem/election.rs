@@ -39,7 +39,7 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
     }
 
     // Only a leader sends heartbeats, so this node acts as one.
-    if let Some(heartbeat) = run.history.peer_calls(run.since..).find(|call| call.implies_leadership()) {
+    if let Some(heartbeat) = run.history.peer_calls(run.since..).find(|call| call.is_leader_only_call()) {
         return heartbeat_without_leadership(run, heartbeat);
     }
     if let Some(vote) = run.recent_vote_requests().find(|call| call.returned_truthy()) {
@@ -56,7 +56,7 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
 
 fn heartbeat_without_leadership(run: &Run, heartbeat: &RecordedCall) -> Option<Problem> {
     // If `is_leader()` has worked before, the node has probably led too briefly for a poll to see it.
-    let has_ever_returned_true = run.history.calls.iter().any(RecordedCall::confirms_leadership);
+    let has_ever_returned_true = run.history.calls.iter().any(RecordedCall::is_poll_returning_true);
     let heartbeat_to_itself = run.call_to_itself(RecordedCall::is_heartbeat);
     let rule =
         if has_ever_returned_true || heartbeat_to_itself.is_some() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };

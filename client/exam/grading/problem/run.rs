@@ -29,7 +29,7 @@ impl Run<'_> {
     /// so there must also have been a call between two nodes.
     pub fn has_recent_leader(&self) -> bool {
         let has_claimed_leadership =
-            self.history.calls.iter().any(|call| call.at >= self.since && call.confirms_leadership());
+            self.history.calls.iter().any(|call| call.at >= self.since && call.is_poll_returning_true());
         has_claimed_leadership && self.history.peer_calls(0.0..).next().is_some()
     }
 
@@ -57,7 +57,7 @@ impl Run<'_> {
         let earliest = self.since.max(at - POLL_INTERVAL);
         let end = self.history.calls.partition_point(|call| call.at < at);
         let newest_first = self.history.calls[..end].iter().rev();
-        newest_first.take_while(|call| call.at >= earliest).find(|call| call.confirms_leadership())
+        newest_first.take_while(|call| call.at >= earliest).find(|call| call.is_poll_returning_true())
     }
 
     pub fn recent_vote_requests(&self) -> impl Iterator<Item = &RecordedCall> {

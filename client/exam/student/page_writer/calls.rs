@@ -103,7 +103,7 @@ impl PageWriter {
             let lane = self.lane_mut(from);
             lane.role = CANDIDATE;
             lane.term = lane.term.max(requested_term(call));
-        } else if call.implies_leadership() {
+        } else if call.is_leader_only_call() {
             self.announce_if_new_leader(at, from, &format!("{from} leads"));
         }
 
@@ -171,7 +171,7 @@ impl PageWriter {
         if call.is_vote_request() && call.returned_truthy() {
             lane.role = FOLLOWER;
             lane.term = lane.term.max(requested_term(call));
-        } else if call.calling_node().is_some() && call.implies_leadership() && call.is_accepted() {
+        } else if call.calling_node().is_some() && call.is_leader_only_call() && call.is_accepted() {
             lane.role = FOLLOWER;
         }
     }
