@@ -91,7 +91,7 @@ impl World {
         }
 
         // The committed log trusts all disks, but the running nodes may not know that yet. A node learns the disk ids
-        // together with the cluster's id, and trusts any disk until then. So at least one node must have that id.
+        // together with the cluster's id. Until then, `trusts_disk_ids` does not compare them.
         let running_disks: Vec<&SimDisk> = running_nodes.iter().map(|i| &self.disks[*i]).collect();
         running_disks.iter().any(|disk| disk.has_cluster_id())
             && running_disks.iter().all(|disk| disk.trusts_disk_ids(&self.disks))

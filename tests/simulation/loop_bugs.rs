@@ -99,7 +99,7 @@ fn skip(step: &mut [Operation], is_selected: fn(&Operation) -> bool) {
 
 /// Leaves a leader's new entries unsynced until its next write, although the leader counts them as synced.
 ///
-/// A write consists of `SetSyncStatus`, `Write`, `Wait` and `Sync`. For the leader's entries, this drops the `Sync`.
+/// A write starts with `SetSyncStatus`, `Write`, `Wait` and `Sync`. For the leader's entries, this drops the `Sync`.
 /// It also turns each `SetSyncStatus` into a `Sync`, which makes up for the dropped one. That happens in every role,
 /// because the node may no longer be the leader at its next write.
 fn delay_leader_sync(step: &mut [Operation], role: Role) {

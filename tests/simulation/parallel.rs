@@ -3,6 +3,8 @@
 //! A simulated node that panics has failed its test. For a deliberate bug, that is even the expected result. So the
 //! threads of this module do not print their panics. A *panic hook* saves the message instead, and [`catch_panic`]
 //! returns it. The hook is global, and passes the panics of all other threads on to the default hook.
+//!
+//! If a job panics outside `catch_panic`, the test still fails, but the panic's message is lost.
 
 use std::cell::RefCell;
 use std::ops::ControlFlow;

@@ -22,7 +22,7 @@ use super::{CheckResult, Checker, disk_of, fail};
 
 impl Checker {
     /// Records a committed entry. Checks that all nodes commit the same entry at its index, and that a new entry is on
-    /// a majority of the disks.
+    /// a majority of the trusted disks (`disk_tracker.rs`).
     pub(super) fn check_and_record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
         let position = entry.id.index as usize - 1;
         if let Some(committed_entry) = self.committed_log.get(position) {
