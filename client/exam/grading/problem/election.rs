@@ -5,7 +5,7 @@
 //! after `run.since`, the last node start, node stop or injected fault. Times are in seconds. The argument of
 //! `evidence_line` is a remark that the report prints next to the call.
 
-use super::Problem;
+use super::description::Problem;
 use super::heartbeats::RULE_STABLE_LEADER;
 use super::reasons::{with_exception, with_reason_for_missing_call};
 use super::run::{GRACE_PERIOD, Run};

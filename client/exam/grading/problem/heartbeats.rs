@@ -7,7 +7,7 @@
 
 use raft_lab::types::NodeId;
 
-use super::Problem;
+use super::description::Problem;
 use super::reasons::with_reason_for_missing_call;
 use super::run::{GRACE_PERIOD, MAX_ELECTION_TIMEOUT, MIN_ELECTION_TIMEOUT, POLL_INTERVAL, Run};
 use crate::exam::student::history::{NodeState, RecordedCall};

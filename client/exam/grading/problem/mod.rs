@@ -9,6 +9,7 @@
 //!
 //! Each text states only what was recorded. Guesses about the student's code belong in the hints, as questions.
 
+mod description;
 mod election;
 mod heartbeats;
 mod nodes;
@@ -16,38 +17,18 @@ mod reasons;
 mod replication;
 mod run;
 
-use raft_lab::types::NodeId;
-
 use crate::exam::student::history::RecordedCall;
-use crate::exam::student::rules::{EvidenceLine, RULE_RETURN_VALUE};
+use crate::exam::student::rules::RULE_RETURN_VALUE;
 use crate::exam::student::world::World;
 use run::Run;
 
+pub use description::{Cause, Explanation, Problem};
 pub use election::{RULE_BECOME_LEADER, RULE_ONE_VOTER_SUFFICES};
 pub use heartbeats::RULE_STABLE_LEADER;
 pub use reasons::RULE_TOLERATE_CRASHES;
 pub use replication::RULE_ONE_FOLLOWER_SUFFICES;
 
-/// A step of the protocol that is missing or broken.
-#[derive(Clone, Debug)]
-pub struct Problem {
-    /// The violated requirement of the assignment, and a hint. One of the `RULE_…` texts.
-    pub rule: &'static str,
-    /// What was recorded, such as `node_2 gets a vote, but does not lead`.
-    pub text: String,
-    /// Distinguishes problems with the same rule: the exception with its line, or the method that failed. Often empty.
-    detail: String,
-    /// The recorded calls and output lines that show the problem.
-    pub evidence: Vec<EvidenceLine>,
-    /// The node whose step is missing, if only one node could have taken it.
-    pub node: Option<NodeId>,
-}
-
 impl Problem {
-    fn new(rule: &'static str, text: impl Into<String>, evidence: impl IntoIterator<Item = EvidenceLine>) -> Problem {
-        Problem { rule, text: text.into(), detail: String::new(), evidence: Vec::from_iter(evidence), node: None }
-    }
-
     /// Returns the first problem of the run so far, if there is one.
     pub fn find(world: &World) -> Option<Problem> {
         let run = Run { history: &world.history, since: world.history.last_disruption_at, now: world.now() };
@@ -73,31 +54,5 @@ impl Problem {
             None => (RULE_RETURN_VALUE, call.request.method.clone()),
         };
         Some(Problem { rule, text, detail, evidence: vec![call.evidence_line("")], node: Some(call.to) })
-    }
-
-    pub fn cause(&self) -> Cause<'_> {
-        Cause { rule: self.rule, detail: &self.detail }
-    }
-}
-
-/// Identifies a [`Problem`] across checks, in which it may affect different nodes at different times.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct Cause<'a> {
-    pub rule: &'static str,
-    pub detail: &'a str,
-}
-
-/// What a check has observed, and the problem behind it.
-pub struct Explanation<'a> {
-    pub observation: &'a str,
-    pub problem: Option<&'a Problem>,
-}
-
-impl Explanation<'_> {
-    pub fn to_line(&self) -> String {
-        match self.problem {
-            Some(problem) => format!("{}; first problem: {}", self.observation, problem.text),
-            None => self.observation.to_string(),
-        }
     }
 }

@@ -6,7 +6,7 @@
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 
-use super::Problem;
+use super::description::Problem;
 use super::reasons::with_exception;
 use super::run::{MIN_ELECTION_TIMEOUT, Run};
 use crate::exam::student::history::{Caller, RecordedCall};

@@ -5,7 +5,7 @@
 
 use raft_lab::types::NodeId;
 
-use super::Problem;
+use super::description::Problem;
 use super::run::Run;
 use crate::exam::student::history::{Caller, NodeState, RecordedException, UnknownHostLookup};
 use crate::exam::student::rules::EvidenceLine;

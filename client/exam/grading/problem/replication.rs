@@ -6,7 +6,7 @@
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 
-use super::Problem;
+use super::description::Problem;
 use super::reasons::with_reason_for_missing_call;
 use super::run::Run;
 use crate::exam::student::history::RecordedCall;

@@ -11,7 +11,6 @@ use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 use raft_lab::wire::socket;
 
-use super::MB;
 use super::connections::{DatagramPorts, Endpoint, Port};
 
 /// The time that a new process may take to connect.
@@ -21,6 +20,7 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that a process may run without sending a message. This is a fallback: a watchdog thread in
 /// `held/control.py` normally reports a stuck process much earlier, but another thread can prevent it from running.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
+pub const MB: usize = 1024 * 1024;
 const MAX_PAYLOAD_BYTES: usize = 4 * MB;
 
 /// The listener to which the processes connect.

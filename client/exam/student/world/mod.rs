@@ -43,12 +43,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use connections::{InFlightMessage, Port, SimulatedConnection};
-use control::{ControlConnection, ControlListener};
+use control::{ControlConnection, ControlListener, MB};
 use fork_server::ForkServer;
 use raft_lab::files;
 use raft_lab::play::network::Cuts;
 use raft_lab::types::NodeId;
-use rounds::rounds_to_seconds;
 
 use super::history::{History, RunEvent};
 use super::page_writer::PageWriter;
@@ -59,11 +58,15 @@ use crate::terminal::output::Failure;
 /// The minimum time between two events in the history. Each printed line is an event, so the gap must be small enough
 /// that thousands of lines do not noticeably advance the time.
 const MIN_EVENT_GAP_SECONDS: f64 = 1e-6;
+const ROUND_SECONDS: f64 = 0.01;
 /// The length of a *tick*. A node that is starting or has an unanswered call gets extra time, one tick at a time.
 const TICK_SECONDS: f64 = 0.05;
 /// The index of the main process in [`VirtualTimeNode::processes`].
 const MAIN_PROCESS: usize = 0;
-const MB: usize = 1024 * 1024;
+
+fn rounds_to_seconds(rounds: u64) -> f64 {
+    rounds as f64 * ROUND_SECONDS
+}
 
 /// The reason why a story cannot continue.
 #[derive(Debug)]
@@ -155,7 +158,7 @@ impl Limits {
 /// Cumulative counters since the start of the story.
 #[derive(Default)]
 struct Counters {
-    /// The time on the shared clock, in units of [`ROUND_SECONDS`](rounds::ROUND_SECONDS).
+    /// The time on the shared clock, in units of [`ROUND_SECONDS`].
     rounds: u64,
     /// The time of the last event. No two events have the same time.
     last_event_at: f64,

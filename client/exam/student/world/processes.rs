@@ -8,8 +8,7 @@ use std::{fs, io};
 use raft_lab::play::StubBehaviour;
 use raft_lab::types::NodeId;
 
-use super::rounds::rounds_to_seconds;
-use super::{MAIN_PROCESS, StoryError, TICK_SECONDS, VirtualTimeNode, World};
+use super::{MAIN_PROCESS, StoryError, TICK_SECONDS, VirtualTimeNode, World, rounds_to_seconds};
 use crate::exam::student::history::{NodeState, RunEvent};
 use crate::exam::student::virtual_time_output::VirtualTimeOutput;
 use crate::net::thread::spawn_error;

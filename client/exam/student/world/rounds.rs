@@ -9,20 +9,15 @@ use std::time::Duration;
 
 use raft_lab::types::NodeId;
 
-use super::{StoryError, VirtualTimeNode, World};
+use super::{ROUND_SECONDS, StoryError, VirtualTimeNode, World, rounds_to_seconds};
 use crate::exam::student::history::{Caller, NodeState};
 
-pub const ROUND_SECONDS: f64 = 0.01;
 /// A node runs until just before the next round, so that a timer at the very start of that round does not fire yet.
 const RUN_SECONDS_PER_ROUND: f64 = 0.99 * ROUND_SECONDS;
 /// The tolerance for floating-point errors, in rounds. For example, 0.07 / 0.01 is slightly more than 7.
 const EPSILON: f64 = 1e-6;
 /// The interval at which each node's `is_leader()` is polled.
 const LEADER_POLL_ROUNDS: u64 = 100;
-
-pub fn rounds_to_seconds(rounds: u64) -> f64 {
-    rounds as f64 * ROUND_SECONDS
-}
 
 fn seconds_to_rounds_up(seconds: f64) -> u64 {
     (seconds / ROUND_SECONDS - EPSILON).ceil() as u64
