@@ -6,7 +6,7 @@
 //!
 //! The page draws arrows from causes to effects. A cause lists *keys* in the member `shows`, and an effect lists keys
 //! in `needs`. A key is a name with a range of times. Two keys match if they have the same name, and the effect's time
-//! is within the cause's range.
+//! is within the cause's range. The key for a client's append matches by its name alone.
 //!
 //! There are three kinds of time:
 //! - `at` is the time of an event in the history, in seconds since the start of the run.

@@ -146,8 +146,8 @@ impl TracebackParser {
         if let Some(frame) = line.strip_prefix("  File \"")
             && let Some((path, position)) = frame.split_once("\", line ")
         {
-            // Python prints frames without a header in two cases. Those of `traceback.print_stack()` name a function,
-            // and are ordinary output. The frame of a syntax error names none, and starts a traceback.
+            // A frame without a header is ordinary output if it names a function, as those of `traceback.print_stack()`
+            // do. The frame of a syntax error has no header either, but names no function, and starts a traceback.
             if !self.in_traceback() && position.contains(", in ") {
                 return self.classify_as_text(line);
             }

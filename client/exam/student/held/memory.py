@@ -37,7 +37,7 @@ def answer(length: int) -> None:
 
     data = control.data(length)
 
-    # Visit all objects first, so that every open file is flushed before the files are searched.
+    # Visit all objects first, so that the open files among them are flushed before the files are searched.
     contents = []
     for value in reachable_objects():
         flush_if_file(value)

@@ -30,7 +30,7 @@ STDERR = 2
 DEVICE = '/dev/zero'
 DEVICE_STATUS = os.stat(DEVICE)
 # A loop that never sleeps must still take virtual time. `turns`, the scheduler of the threads, counts iterations, and
-# lets 50 ms pass after TURNS of them. A write counts as this many iterations, so 200 writes take 50 ms.
+# lets 50 ms pass after TURNS of them. A `Text.write` counts as this many iterations, so 200 writes take 50 ms.
 PRINT_COST = TURNS // 200
 real_open: Any = io.open
 

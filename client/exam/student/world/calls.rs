@@ -1,6 +1,6 @@
 //! The rule checks and the web page work with calls, but a student's nodes send bytes. This file splits the bytes into
 //! calls and responses, records each in the history, and hands it to `delivery.rs`. It also makes the calls that come
-//! from outside the cluster, from the client or the autograder (`Caller::Examiner`).
+//! from outside the cluster: from the client, or from `Caller::Examiner`, which is the autograder or a test script.
 //!
 //! The *caller* is the side that has opened a connection, and the *callee* is the other side. The nodes run in virtual
 //! time, where each has its own clock. A `LocalTime` is a time on such a clock.

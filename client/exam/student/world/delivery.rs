@@ -111,7 +111,7 @@ impl World {
         let answer = match recorded_call.request.method.as_str() {
             "request_vote" => behaviour != StubBehaviour::Refuses,
             "is_leader" => false,
-            // A `Full` stub acts as if its log had no room.
+            // A `Full` stub rejects any call that carries a log entry.
             _ if behaviour == StubBehaviour::Full => !carries_entry,
             _ => true,
         };
@@ -184,8 +184,8 @@ impl World {
         }
     }
 
-    /// Returns the first in-flight message that is not a vote request, so that the autograder can deliver everything
-    /// else. The result uses the syntax of stories, in which `1->3.2` is the second message from node_1 to node_3.
+    /// Returns the first in-flight message that is not a vote request, so that the autograder can hold back only vote
+    /// requests. The result uses the syntax of stories, in which `1->3.2` is the second message from node_1 to node_3.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
         let is_vote_request =

@@ -9,7 +9,9 @@
 //!   a microsecond per event, so that no two events have the same time.
 //!
 //! Each node loads the Python package `held` before the student's file. The package lets only one thread run at a time,
-//! and reports when all threads are blocked. `held/turns.py` describes how sleeps and busy loops take virtual time.
+//! and reports when all threads are blocked. To keep polling loops cheap, a sleep shorter than 50 ms ends at the next
+//! multiple of 50 ms, and a busy-wait loop runs one iteration per 50 ms. Consecutive short sleeps add up correctly,
+//! unless the node sends something between them (see `held/turns.py`).
 //!
 //! - `processes` starts the nodes through `fork_server`, and stops them. `control` communicates with each process.
 //! - `scheduler` advances the clock of one node, and `reports` handles what its processes do meanwhile.
@@ -90,7 +92,8 @@ pub struct VirtualTimeNode {
     pub now: f64,
     /// The number of seconds by which `now` is ahead of the shared clock. It is updated from `now` before each round.
     clock_offset: f64,
-    /// True if the node has sent an RPC to another node since the scheduler last started to run it.
+    /// True if the node has called another node since the scheduler last started to run it. A failed attempt and a
+    /// datagram also count.
     pub has_called_peer: bool,
     /// The control connection to each of the node's processes. The first is the main process: when it exits, the others
     /// are killed, as in a container. An element is `None` while [`World::finish_turn`] is using the connection.
@@ -250,8 +253,8 @@ impl World {
         Some(exception.unwrap_or("its nodes exit immediately"))
     }
 
-    /// Returns the current event time, in seconds since the start of the story. It is ahead of the shared clock if
-    /// events have happened in this round. No future event has an earlier time.
+    /// Returns the current event time, in seconds since the start of the story. It may be ahead of the shared clock.
+    /// No future event has an earlier time.
     pub fn now(&self) -> f64 {
         self.counters.last_event_at.max(rounds_to_seconds(self.counters.rounds))
     }

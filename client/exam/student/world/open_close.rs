@@ -1,5 +1,5 @@
 //! Opens and closes the simulated TCP connections between a student's nodes. A node must see what it would see in a
-//! container: the name of a stopped node is unknown, a closed port refuses, and data arrives before the close.
+//! container: the name of a stopped node is unknown, and a closed port refuses.
 //!
 //! The *caller* opens a connection to the *callee*. A message is *in flight* from when it is sent until it is delivered
 //! or dropped. A *stub* is a fake node with fixed replies.

@@ -270,6 +270,7 @@ impl Player for StudentPlayer {
         let verdict = if results.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
 
         let lines = results.trace.iter().map(|(step, line)| (*step, line));
+        // Stories for a student's nodes have no goal.
         let goal = None;
         let mut response =
             play::run_json(story, lines, &results.message_log.messages, verdict, goal, results.error.clone());

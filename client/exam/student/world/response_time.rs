@@ -1,7 +1,8 @@
 //! Gives a student's node time to answer a call.
 //!
 //! In virtual time, a node's clock stands still while it gets a call. A method that sleeps before it returns would
-//! therefore never answer. So the clock of such a node is advanced in small steps, called *ticks*, up to a limit.
+//! therefore not answer until the script lets time pass. So the clock of such a node is advanced in small steps, called
+//! *ticks*, up to a limit.
 
 use raft_lab::types::NodeId;
 
@@ -9,7 +10,8 @@ use super::connections::MessageKind;
 use super::{StoryError, TICK_SECONDS, World};
 use crate::exam::student::ALL_NODES;
 
-/// The maximum number of ticks that a node gets after each message to it. At 50 ms per tick, this is one second.
+/// The maximum number of ticks that a node gets after a command has delivered a message to it, or has called it. At
+/// 50 ms per tick, this is one second.
 const MAX_RESPONSE_TICKS: usize = 20;
 
 impl World {

@@ -80,7 +80,7 @@ impl World {
         let turn_deadline = if may_advance_clock { deadline } else { node.now };
 
         let mut made_progress = false;
-        // The list shrinks if a process exits. Both calls do nothing for an index beyond its end.
+        // The list shrinks if a process exits. Both calls tolerate an index beyond its end.
         for index in 0..process_count {
             self.resume_process(id, index, turn_deadline, on_call);
             made_progress |= self.finish_turn(id, index)?;
