@@ -227,7 +227,7 @@ fn reader_skips_line_prefixes_and_colours() {
     }
 }
 
-/// Docker stores the line `text` as `{"log":"text\n","stream":"stdout"}`, with a few more fields.
+/// Docker stores the line `text` as `{"log":"text\n","stream":"stdout"}`, plus a timestamp that this test omits.
 #[test]
 fn reader_accepts_docker_json_log_format() {
     let run = SAVED_RUNS[0];

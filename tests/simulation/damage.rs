@@ -106,7 +106,7 @@ impl World {
     pub fn can_repair_each_other(&self, node_indexes: &[usize]) -> bool {
         let disks: Vec<&SimDisk> = node_indexes.iter().map(|node_index| &self.disks[*node_index]).collect();
         let is_on_some_disk = |id: EntryId| {
-            // A log's *base* is the last entry of the snapshot that precedes it.
+            // A log's *base* is the last entry of its snapshot, so the entries before the base are in the snapshot.
             disks.iter().any(|disk| disk.durable.has(id) || disk.durable.base.index > id.index)
         };
         disks.iter().filter_map(|disk| disk.missing_committed_entry()).all(is_on_some_disk)
@@ -120,7 +120,7 @@ pub struct Damage {
     disk: DiskId,
     /// The node's term at the time of the damage.
     term: Term,
-    /// The last entry that remains in the log.
+    /// The log's last entry right after the damage. It may be one that the lost batch had overwritten.
     last_kept: EntryId,
     /// The last entry that was lost. The `committed` file still names it.
     last_lost: EntryId,

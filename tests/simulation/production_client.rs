@@ -4,7 +4,7 @@
 //! The production type [`Route`] chooses the node, the timeouts and the retries, but does no I/O. This file performs
 //! the steps that it asks for, on simulated connections. A request goes like this:
 //!
-//! 1. A `Wake` event starts the request (`short_commands.rs` or `long_lived.rs`).
+//! 1. A `Wake` event starts the request (`short_commands.rs` or `long_lived/command.rs`).
 //! 2. `Route` finds the leader with *probes*, which are status requests on new connections (`probes.rs`).
 //! 3. `advance_client` schedules a `Request` event for that node (`node_side.rs`).
 //! 4. A `Reply` event returns the reply. A reply consists of one or more lines, and each line is an [`Answer`].
@@ -160,7 +160,7 @@ pub struct ProductionClient {
     pub has_all_addresses: bool,
     /// Where the unacknowledged writes were sent.
     pub pending_writes_destination: Option<WriteDestination>,
-    /// The last time that the client was in touch with the current leader, or began to wait for a reply.
+    /// The last time that the client was connected to the leader or to a node in its term, or began to wait.
     pub last_had_leader_at: Micros,
     /// True if a connection has broken during the current request.
     pub had_broken_connection: bool,
@@ -177,7 +177,7 @@ impl ProductionClient {
         self.route.connection().map(|connection| connection.socket)
     }
 
-    /// Restarts the timeout, and forgets the delays and faults of the previous request.
+    /// Restarts the timeout. Forgets a broken connection, unless the client still uses it.
     pub fn begin_waiting(&mut self, now: Micros) {
         self.route.begin(to_production_time(now));
         self.last_reply_at = now;

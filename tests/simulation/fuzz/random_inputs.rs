@@ -80,7 +80,7 @@ fn random_body(rng: &mut Random, term: Term) -> Body {
         5 => Body::Matched { index: random_number(rng), round: random_number(rng) % 3 },
         6 => Body::Rejected { prev, conflict: random_conflict(rng, term), round: random_number(rng) % 3 },
 
-        // Half of a snapshot of 10 bytes, a whole one, and the reply to a chunk.
+        // Most snapshots have 10 bytes. These are half of such a snapshot, a whole one, and the reply to a chunk.
         7 => Body::InstallSnapshot { meta, offset: pick(rng, &[0, 0, 5, MAX_NUMBER]), data: "01234".into() },
         8 => Body::InstallSnapshot { meta, offset: 0, data: "0123456789".into() },
         9 => Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: random_number(rng) },

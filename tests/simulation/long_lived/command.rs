@@ -135,7 +135,7 @@ impl World {
 
         let outcome = match client.route.received(to_production_time(self.now), answer, long_command) {
             Ok(Some(outcome)) => outcome,
-            // More lines will follow, or the request will be sent again.
+            // No outcome yet, for example because the reply is incomplete, or the request will be sent again.
             Ok(None) => return Ok(()),
             Err(details) => return fail("session answers", details),
         };
@@ -152,7 +152,7 @@ impl World {
             CommandProgress::Answered => {}
         }
 
-        // A writer goes on to wait for the rest of its batch. Each reply gives it a whole new timeout.
+        // A writer goes on to wait for the rest of its batch. Each acknowledged line gives it a whole new timeout.
         let is_waiting = matches!(&long_command.task, Task::Append(_, queue) if queue.pending_count() > 0);
         long_command.is_waiting = is_waiting;
         long_command.request_started_at = self.now;
@@ -164,7 +164,7 @@ impl World {
     }
 }
 
-/// Returns true if the cluster has evicted the session, or expects another sequence number in it.
+/// Returns true if the cluster rejects the session, as after an eviction, or expects another sequence number in it.
 pub(super) fn is_session_refusal(answer: &Answer) -> bool {
     matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
 }

@@ -178,8 +178,8 @@ fn resumed_task(input: &InputLines, answer: Answer, mutant: Option<Mutant>) -> O
     let Answer::Error { code: ErrorCode::SessionGap { expected }, .. } = answer else { return None };
     let session = input.session?;
 
-    // The writer skips most of the committed lines, but sends the last ones again, because the killed process may have
-    // missed their replies.
+    // The writer sends the session's last committed lines again, at most `WINDOW` of them, because the killed process
+    // may have missed their replies. It skips any earlier ones.
     let (mut queue, skipped_count) = Changes::resume_with_replay(Session { client: session.id, seq: expected });
     if mutant == Some(Mutant::ResumedCountsAsNew) && skipped_count > 0 {
         queue = wrongly_resumed_queue(session.id, skipped_count);
