@@ -19,26 +19,19 @@ pub fn file_version(file: &Path) -> String {
     file_fingerprint + &module_fingerprints.concat()
 }
 
-/// Returns the Python files in `dir`, followed by those in its packages.
+/// Returns the Python files in `dir`, followed by those in its packages. Stops reading at [`MAX_MODULES`].
 fn module_paths(dir: &Path) -> Vec<PathBuf> {
-    let entries = dir_entries(dir);
-    let mut paths = entries.clone();
-    for entry in entries {
-        let is_package = entry.join("__init__.py").is_file();
-        if is_package {
-            paths.extend(dir_entries(&entry));
-        }
-    }
+    let packages = dir_entries(dir).filter(|path| path.join("__init__.py").is_file());
+    let package_entries = packages.flat_map(|package| dir_entries(&package));
 
-    paths.retain(|path| path.extension().is_some_and(|extension| extension == "py"));
-    paths.truncate(MAX_MODULES);
-    paths
+    let is_module = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "py");
+    dir_entries(dir).chain(package_entries).filter(is_module).take(MAX_MODULES).collect()
 }
 
 /// Returns the paths in `dir`, and skips what cannot be read.
-fn dir_entries(dir: &Path) -> Vec<PathBuf> {
-    let Ok(entries) = fs::read_dir(dir) else { return Vec::new() };
-    entries.filter_map(Result::ok).map(|entry| entry.path()).collect()
+fn dir_entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(dir).into_iter().flatten();
+    entries.filter_map(Result::ok).map(|entry| entry.path())
 }
 
 /// Returns the file's modification time and size as text. It ends with a space, so that several can be concatenated.
