@@ -121,7 +121,7 @@ pub struct Damage {
     /// The node's term at the time of the damage.
     term: Term,
     /// The log's last entry right after the damage. It may be one that the lost batch had overwritten.
-    last_kept: EntryId,
+    log_end_after_damage: EntryId,
     /// The last entry that was lost. The `committed` file still names it.
     last_lost: EntryId,
     lost_indexes: RangeInclusive<Index>,
@@ -137,7 +137,7 @@ impl Damage {
             node,
             disk: before.id,
             term: after.durable.current_term,
-            last_kept: after.durable.last(),
+            log_end_after_damage: after.durable.last(),
             last_lost,
             lost_indexes: first_lost_index..=last_lost.index,
         }
@@ -174,7 +174,7 @@ impl Damage {
         // If entries 7 to 9 are lost, a log that ends at 6, 7 or 8 still lacks the next one. Right after the damage,
         // the log may also end elsewhere: any entries that the lost batch had overwritten are back.
         let lacks_next_entry = self.lost_indexes.contains(&(log_end.index + 1));
-        let is_unrepaired = lacks_next_entry || *log_end == self.last_kept;
+        let is_unrepaired = lacks_next_entry || *log_end == self.log_end_after_damage;
 
         // Excuse "restarted with a log that ends at …", but not, for example, a forgotten term.
         let is_about_log = violation.why.contains("restarted with a log");
