@@ -45,7 +45,7 @@ const SHORT_TIMEOUT_SEED: &str = "31";
 const NO_SEED: &str = "-";
 /// The environment variable that disables HTTP proxies. Without it, `urllib` on macOS would use the system's proxies,
 /// and the proxy lookup could crash a forked process.
-pub const NO_PROXY: (&str, &str) = ("no_proxy", "*");
+pub const NO_PROXY_SETTING: (&str, &str) = ("no_proxy", "*");
 
 pub struct Python {
     pub program: PathBuf,
@@ -211,7 +211,7 @@ impl Processes {
             // The port of the directory service, which resolves node names (see `network.rs`).
             ("RAFT_LAB_DIRECTORY", self.network.directory_address.port().to_string().into()),
         ];
-        command.envs(variables).envs([NO_PROXY]);
+        command.envs(variables).envs([NO_PROXY_SETTING]);
     }
 
     /// Tells the node to exit. Kills its main process if it has not exited after [`EXIT_TIMEOUT`].

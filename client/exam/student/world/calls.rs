@@ -2,8 +2,8 @@
 //! calls and responses, records each in the history, and hands it to `delivery.rs`. It also makes the calls that come
 //! from outside the cluster: from the client, or from `Caller::Examiner`, which is the autograder or a test script.
 //!
-//! The *caller* is the side that has opened a connection, and the *callee* is the other side. The nodes run in virtual
-//! time, where each has its own clock. A `LocalTime` is a time on such a clock.
+//! The *caller* is the side that has opened a connection, and the *callee* is the other side. Each node has its own
+//! simulated clock, and a `LocalTime` is a time on that clock.
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::text::plain;
@@ -62,8 +62,8 @@ impl World {
         let callee = connection.to;
         let waiting_caller = connection.waiting_caller();
 
-        let sent_at = LocalTime { node: callee, seconds: sender_time };
-        self.record_call_end(call_number, Some(parse_response(&message.body)), Some(sent_at));
+        let at = self.allocate_node_event_time(LocalTime { node: callee, seconds: sender_time });
+        self.record_call_end(at, call_number, Some(parse_response(&message.body)));
         self.history.calls[call_number].exception_location = exception_location(&message.body);
 
         let Some(caller) = waiting_caller else { return Ok(()) };
@@ -126,7 +126,7 @@ impl World {
 
     /// Records the start of a call, and returns its number.
     fn record_call(&mut self, from: Caller, to: NodeId, request: MethodCall, local_time: LocalTime) -> usize {
-        let at = self.allocate_event_time(Some(local_time));
+        let at = self.allocate_node_event_time(local_time);
         let number = self.history.calls.len();
         self.history.calls.push(RecordedCall {
             number,
@@ -147,18 +147,12 @@ impl World {
     }
 
     pub fn record_no_response(&mut self, call_number: usize) {
-        self.record_call_end(call_number, None, None);
+        let at = self.allocate_event_time();
+        self.record_call_end(at, call_number, None);
     }
 
-    /// Records the end of a call, unless it has already ended. If `local_time` is given, the web page shows the end
-    /// at that time.
-    pub fn record_call_end(
-        &mut self,
-        call_number: usize,
-        response: Option<MethodResponse>,
-        local_time: Option<LocalTime>,
-    ) {
-        let at = self.allocate_event_time(local_time);
+    /// Records the end of a call, unless it has already ended. `response` is `None` if the call has got no response.
+    pub fn record_call_end(&mut self, at: f64, call_number: usize, response: Option<MethodResponse>) {
         let Some(call) = self.history.call_mut(call_number) else { return };
         if call.ended_at.is_none() {
             call.response = response;

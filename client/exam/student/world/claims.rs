@@ -2,11 +2,7 @@
 //! request_vote(1, 2) = True`. A `see` claim requires a match, and a `never` claim forbids one.
 //!
 //! Most claims are matched against the *trace*, which has one line for each call, response and printed line so far.
-//! A line looks like `00:00:07.100 node_1 request_vote(1, 1)`. Its *source* is the node or the client that it
-//! names.
-//!
-//! The result of a check is a `Finding`. It says whether the claim holds, and lists the indexes of the trace lines that
-//! show this. A claim about the current state, such as `see leader`, has no such lines.
+//! A line looks like `00:00:07.100 node_1 request_vote(1, 1)`. Its *source*, here node_1, is a node or the client.
 
 use std::sync::Arc;
 
@@ -221,6 +217,8 @@ impl Pattern {
 }
 
 impl StudentClaim {
+    /// The resulting `Finding` says whether the claim holds, and lists the indexes of the trace lines that show this.
+    /// A claim about the current state, such as `see leader`, has no such lines.
     pub fn check(&self, trace: &[&str], world: &mut World) -> Result<Finding, StoryError> {
         match &self.pattern {
             Pattern::Stores(string) => self.check_stored_string(string, world),

@@ -161,7 +161,7 @@ impl ControlConnection {
         }
     }
 
-    /// Removes and returns the next message, if the buffer contains all of it.
+    /// Removes and returns the next message. Returns `None` if a part of it has not arrived yet.
     fn next_message(&mut self) -> Option<ProcessMessage> {
         let line_end = self.buffer.iter().position(|byte| *byte == b'\n')?;
         let line = String::from_utf8_lossy(&self.buffer[..line_end]).into_owned();
@@ -188,7 +188,7 @@ impl ControlConnection {
     }
 }
 
-/// Translates the words that the Python side uses. `data` is the message's payload.
+/// Translates the words that the Python side uses, or returns `None` if they are malformed. `data` is the payload.
 fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
     let parse_node = |word: &str| word.parse().ok().map(NodeId);
     let parse_endpoint = |word: &str| word.parse().ok().map(Endpoint::from_number);

@@ -1,13 +1,8 @@
 //! Delivers or drops the messages between a student's virtual-time nodes. A script of commands, called a *story*,
-//! controls the nodes. A message stays in flight until the story delivers it, drops it, or lets time pass. Time passes
-//! in *rounds* of 10 ms, and a message then arrives in the round after it was sent. A *link* is one direction between
-//! two nodes, and a *cut* link drops its messages.
+//! controls the nodes. A message stays in flight until the story delivers it, drops it, or lets time pass.
 //!
-//! A node's process learns of the outcome through one-line commands, which the Python package `held` handles. END is
-//! the number of the process's end of a connection.
-//! - `hear END LENGTH`: data has arrived on a connection. The bytes follow.
-//! - `datagram PORT FROM SOURCE_PORT LENGTH`: a UDP datagram has arrived from node number FROM. The bytes follow.
-//! - `lose END`: a connection has timed out.
+//! A node's process learns of the outcome through one-line commands, which the Python package `held` handles. They
+//! refer to a connection by the number of the process's own end.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::play::{Direction, StubBehaviour};
@@ -19,7 +14,8 @@ use crate::exam::student::history::{Caller, NodeState, RunEvent};
 use crate::exam::student::http_message::HttpMessage;
 
 impl World {
-    /// Puts the message in flight, or drops it if its link is cut.
+    /// Puts the message in flight, so that it is due in the next round of 10 ms. Drops it if its *link*, the direction
+    /// from its sender to its receiver, is cut.
     pub fn send(&mut self, mut message: InFlightMessage) -> Result<(), StoryError> {
         self.counters.last_id += 1;
         message.id = self.counters.last_id;
@@ -66,10 +62,9 @@ impl World {
         let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         connection.pending_calls.push_back(call_number);
         let has_caller_closed = connection.has_caller_closed();
-        let header = format!("hear {} {}", callee_end(connection_id), message.bytes.len());
-        self.enqueue(callee, callee_pid, &header, &message.bytes);
+        self.enqueue_received_data(message, callee_pid, callee_end(connection_id));
 
-        // A close is held back until the last message before it has arrived.
+        // If the caller has closed its end, the callee learns of the close only after the caller's last message.
         if has_caller_closed && !self.has_in_flight(connection_id, callee) {
             self.notify_callee_of_close(connection_id);
         }
@@ -82,8 +77,7 @@ impl World {
         let Some(caller_pid) = connection.caller_pid else { return };
         let has_callee_closed = connection.has_callee_closed();
 
-        let header = format!("hear {} {}", caller_end(connection_id), message.bytes.len());
-        self.enqueue(caller, caller_pid, &header, &message.bytes);
+        self.enqueue_received_data(message, caller_pid, caller_end(connection_id));
 
         let is_final_response = message.kind == MessageKind::Response { keep_alive: false };
         let is_last_before_close = has_callee_closed && !self.has_in_flight(connection_id, caller);
@@ -92,15 +86,23 @@ impl World {
         }
     }
 
+    /// Tells the receiver's process `pid` that the message has arrived at its `end` of the connection.
+    fn enqueue_received_data(&mut self, message: &InFlightMessage, pid: u32, end: u64) {
+        self.enqueue_line(message.to, pid, &format!("hear {end} {}", message.bytes.len()));
+        self.enqueue_bytes(message.to, pid, &message.bytes);
+    }
+
     fn deliver_datagram(&mut self, message: &InFlightMessage, ports: DatagramPorts) {
         let Some(&pid) = self.node_or_default(message.to).ports.get(&Port::Udp(ports.to)) else {
+            // Nobody listens on the port, so the call ends without a response.
             self.record_receiver_response(message, None);
             return;
         };
 
         self.record_one_way_arrival(message);
         let header = format!("datagram {} {} {} {}", ports.to, message.from.0, ports.from, message.bytes.len());
-        self.enqueue(message.to, pid, &header, &message.bytes);
+        self.enqueue_line(message.to, pid, &header);
+        self.enqueue_bytes(message.to, pid, &message.bytes);
     }
 
     /// Replies on behalf of a stub, which is a fake node with fixed replies.
@@ -132,7 +134,8 @@ impl World {
     /// Ends the message's call in the history, at the current time of the message's receiver.
     fn record_receiver_response(&mut self, message: &InFlightMessage, response: Option<MethodResponse>) {
         let local_time = self.local_time(message.to);
-        self.record_call_end(message.call, response, Some(local_time));
+        let at = self.allocate_node_event_time(local_time);
+        self.record_call_end(at, message.call, response);
     }
 
     /// Returns true if a message to node `to` is in flight on the connection.
@@ -140,9 +143,9 @@ impl World {
         self.in_flight.iter().any(|message| message.connection == connection_id && message.to == to)
     }
 
-    /// Drops the message, and removes its connection. The caller gets an immediate timeout.
+    /// Drops the message, and removes its connection. The caller gets an immediate timeout, the command `lose`.
     pub fn drop_message(&mut self, message: InFlightMessage) {
-        let at = self.allocate_event_time(None);
+        let at = self.allocate_event_time();
         match message.kind {
             // The callee's response stays in the history, although the caller never receives it.
             MessageKind::Response { .. } => self.history.events.push((at, RunEvent::ResponseLost(message.call))),
@@ -154,7 +157,7 @@ impl World {
         if let Caller::Node(caller) = connection.from
             && let Some(pid) = connection.caller_pid
         {
-            self.enqueue(caller, pid, &format!("lose {}", caller_end(message.connection)), b"");
+            self.enqueue_line(caller, pid, &format!("lose {}", caller_end(message.connection)));
         }
     }
 

@@ -1,5 +1,6 @@
-//! Starts a student's virtual-time nodes. One Python process, `held/fork_server.py`, forks itself for each node.
-//! This is faster than starting a new interpreter for each node.
+//! Starts a student's nodes on a simulated clock (*virtual time*). The Python package `held` implements that clock,
+//! and each node loads it before the student's file. One Python process, `held/fork_server.py`, forks itself for each
+//! node. This is faster than starting a new interpreter for each node.
 //!
 //! The server reads one command per line, with tabs between the words:
 //! - `start ARGUMENTS` starts a node. The response is its process ID.
@@ -13,18 +14,17 @@ use std::path::Path;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 
-use crate::exam::student::processes::{NO_PROXY, Python, is_required_env_var};
+use crate::exam::student::processes::{NO_PROXY_SETTING, Python, is_required_env_var};
 use crate::net::temp_dir::TempDir;
 use crate::net::thread::spawn_error;
 use crate::terminal::output::Failure;
 
-/// Turns a list of file names in `held` into a slice of `(path, source code)`.
+/// Turns each file name, such as `"node.py"`, into a pair: `("held/node.py", include_str!("../held/node.py"))`.
 macro_rules! embed_modules {
     ($($name:literal)*) => { &[$((concat!("held/", $name), include_str!(concat!("../held/", $name)))),*] };
 }
 
-/// The path and source code of each module of the Python package `held`, which implements virtual time. Each node loads
-/// the package before the student's file.
+/// The path and source code of each module of `held`.
 const VIRTUAL_TIME_MODULES: &[(&str, &str)] = embed_modules! {
     "__init__.py" "control.py" "faults.py" "fork_server.py" "memory.py" "network.py" "node.py" "output.py"
     "processes.py" "turns.py" "waits.py"
@@ -36,10 +36,10 @@ if 'HELD' in os.environ:
     from held import processes
     processes.spawned()
 ";
-/// Tells `held` to use its portable mode, as it always does outside Linux. In this mode, `held/waits.py` uses only
-/// `select` and `poll`, and the server starts a new interpreter after each fork. In debug builds, tests can set the
-/// variable on Linux too.
-const PORTABLE_MODE_ENV_VAR: &str = "HELD_PLAIN";
+/// Tells `held` to use its *plain mode*, which is for systems other than Linux. On macOS, a fork fails once certain
+/// modules are loaded, so in this mode each node is a new interpreter after all. It also waits only with `select` and
+/// `poll`. In debug builds, tests can set the variable on Linux too.
+const PLAIN_MODE_ENV_VAR: &str = "HELD_PLAIN";
 /// Lets tests give the nodes a different random seed.
 const SEED_ENV_VAR: &str = "HELD_SEED";
 /// The versions of Python with which all tests pass.
@@ -93,24 +93,27 @@ impl ForkServer {
 
     /// Starts a node, and returns its process ID. Arguments must not contain tabs or newlines, which are the protocol's
     /// separators.
-    pub fn fork(&mut self, arguments: &[&str]) -> io::Result<u32> {
+    pub fn start_node(&mut self, arguments: &[&str]) -> io::Result<u32> {
         if arguments.iter().any(|argument| argument.contains(['\t', '\n'])) {
             return Err(io::Error::other("the path of the file contains a tab or a newline"));
         }
         self.send(&format!("start\t{}\n", arguments.join("\t")))?;
-        self.read_response()?.parse().map_err(|_| io::ErrorKind::UnexpectedEof.into())
+
+        // If the server has exited, the response is empty, and so is not a number.
+        let response = self.read_response()?;
+        response.parse().map_err(|_| io::ErrorKind::UnexpectedEof.into())
     }
 
     /// Terminates a node and all its child processes.
-    pub fn kill(&mut self, pid: u32) {
+    pub fn end_node(&mut self, pid: u32) {
         // An error means that the fork server has exited, which also terminates all nodes.
         let _ = self.send(&format!("end\t{pid}\n"));
     }
 
     /// Starts a new server if this one has exited. A node can kill its parent, which is this server, and that must not
-    /// affect the next student's file. If the restart fails, [`ForkServer::fork`] returns an error.
+    /// affect the next student's file. If the restart fails, [`ForkServer::start_node`] returns an error.
     pub fn restart_if_exited(&mut self, python: &Arc<Python>) {
-        // Ask the server itself. The operating system reports a killed process as running until it has exited.
+        // Ask the server itself. A killed server needs a moment to die, so `try_wait` could miss it.
         let response = self.send("ping\n").and_then(|()| self.read_response());
         if response.is_ok_and(|response| response == "ready") {
             return;
@@ -152,20 +155,22 @@ fn write_python_files(dir: &Path) -> io::Result<()> {
 /// Returns the command that runs the server from the Python files in `dir`.
 fn server_command(python: &Python, dir: &Path) -> Command {
     let mut command = Command::new(&python.program);
+    // `-S` skips the start-up hooks, so that `held` loads first. An interpreter that `multiprocessing` spawns
+    // does not get the flag, and so runs `sitecustomize.py`.
     command.args(["-S", "-c", "from held import fork_server; fork_server.main()"]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
 
     command.env_clear().envs(env::vars_os().filter(|(name, _)| is_required_env_var(name)));
     command.envs([
         ("LANG", "C.UTF-8"),
-        NO_PROXY,
+        NO_PROXY_SETTING,
         // Use UTC as a container does, regardless of the host's time zone.
         ("TZ", "UTC0"),
         ("PYTHON_VERSION", &python.version),
         ("PYTHONIOENCODING", "utf-8"),
         // Make the iteration order of Python sets the same in every run.
         ("PYTHONHASHSEED", "0"),
-        (PORTABLE_MODE_ENV_VAR, if is_portable_mode() { "1" } else { "0" }),
+        (PLAIN_MODE_ENV_VAR, if is_plain_mode() { "1" } else { "0" }),
         (SEED_ENV_VAR, &env::var(SEED_ENV_VAR).unwrap_or_default()),
     ]);
 
@@ -175,7 +180,7 @@ fn server_command(python: &Python, dir: &Path) -> Command {
     command
 }
 
-fn is_portable_mode() -> bool {
-    let is_requested = cfg!(debug_assertions) && env::var_os(PORTABLE_MODE_ENV_VAR).is_some();
+fn is_plain_mode() -> bool {
+    let is_requested = cfg!(debug_assertions) && env::var_os(PLAIN_MODE_ENV_VAR).is_some();
     !cfg!(target_os = "linux") || is_requested
 }

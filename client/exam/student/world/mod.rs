@@ -96,7 +96,7 @@ pub struct VirtualTimeNode {
     /// datagram also count.
     pub has_called_peer: bool,
     /// The control connection to each of the node's processes. The first is the main process: when it exits, the others
-    /// are killed, as in a container. An element is `None` while [`World::finish_turn`] is using the connection.
+    /// are killed, as in a container. An element is `None` while [`World::wait_for_turn_end`] is using it.
     processes: Vec<Option<ControlConnection>>,
     /// Child processes that have exited, but that their parents have not yet reaped.
     exited_pids: Vec<u32>,
@@ -216,7 +216,7 @@ impl World {
     pub fn clear(&mut self) {
         for node in self.nodes.values() {
             if let Some(main_process) = node.main_process() {
-                self.fork_server.kill(main_process.pid);
+                self.fork_server.end_node(main_process.pid);
             }
         }
         let _ = files::remove_dir_all(&self.story_dir());
@@ -283,22 +283,23 @@ impl World {
     }
 
     /// Advances the event time, and returns it as the time of a new event.
-    ///
-    /// If the event belongs to a node, pass its `local_time`. The web page then shows the event with the node's time.
-    fn allocate_event_time(&mut self, local_time: Option<LocalTime>) -> f64 {
+    fn allocate_event_time(&mut self) -> f64 {
         let round_start = rounds_to_seconds(self.counters.rounds);
         let at = round_start.max(self.counters.last_event_at + MIN_EVENT_GAP_SECONDS);
         self.counters.last_event_at = at;
+        at
+    }
 
-        if let Some(LocalTime { node, seconds }) = local_time {
-            self.page_writer.clocks.add_sample(node, at, seconds);
-        }
+    /// Like [`World::allocate_event_time`], for an event that the web page shows at a node's `local_time`.
+    fn allocate_node_event_time(&mut self, local_time: LocalTime) -> f64 {
+        let at = self.allocate_event_time();
+        self.page_writer.clocks.add_sample(local_time.node, at, local_time.seconds);
         at
     }
 
     /// Records an event of a node, and returns its time.
     fn record(&mut self, local_time: LocalTime, event: RunEvent) -> f64 {
-        let at = self.allocate_event_time(Some(local_time));
+        let at = self.allocate_node_event_time(local_time);
         self.history.events.push((at, event));
         at
     }
@@ -306,7 +307,7 @@ impl World {
     /// Records a node start or an injected fault, and returns its time.
     fn record_disruption(&mut self, id: NodeId, event: RunEvent) -> f64 {
         let local_time = self.local_time(id);
-        let at = self.allocate_event_time(Some(local_time));
+        let at = self.allocate_node_event_time(local_time);
         self.history.record_disruption(at, event);
         at
     }

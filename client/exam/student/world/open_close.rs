@@ -1,12 +1,8 @@
 //! Opens and closes the simulated TCP connections between a student's nodes. A node must see what it would see in a
 //! container: the name of a stopped node is unknown, and a closed port refuses.
 //!
-//! The *caller* opens a connection to the *callee*. A message is *in flight* from when it is sent until it is delivered
-//! or dropped. A *stub* is a fake node with fixed replies.
-//!
-//! A node's process learns of these events through one-line commands, in which END is the number of its own end:
-//! - `come END FROM PORT`: node number FROM has connected to PORT.
-//! - `close END`: the connection is closed.
+//! The *caller* opens a connection to the *callee*. A node's process learns of these events through one-line commands,
+//! which refer to the connection by the number of the process's own end.
 
 use raft_lab::types::NodeId;
 
@@ -54,6 +50,7 @@ impl World {
         let Some(port) = port else { return ConnectOutcome::KnownName };
 
         let is_listening = match state {
+            // A stub is a fake node with fixed replies.
             NodeState::Stub(_) => port == REQUIRED_PORT,
             // A server on localhost can be reached only by its own node.
             NodeState::LocalhostOnly if port == REQUIRED_PORT && caller != target => false,
@@ -105,14 +102,14 @@ impl World {
         let pid = *self.nodes.get(&to)?.ports.get(&Port::Tcp(port))?;
         connection.callee_pid = Some(pid);
 
-        // Node number 0 stands for the client or the autograder.
+        // Tell the process who has connected to which port. Node number 0 stands for the client or the autograder.
         let caller_number = if let Caller::Node(NodeId(number)) = from { number } else { 0 };
-        self.enqueue(to, pid, &format!("come {} {caller_number} {port}", callee_end(connection_id)), b"");
+        self.enqueue_line(to, pid, &format!("come {} {caller_number} {port}", callee_end(connection_id)));
         Some(pid)
     }
 
-    /// Handles the closing of one end of a connection. That end is notified immediately. The close must not
-    /// overtake data, so while a message is in flight, `delivery.rs` is left to notify the other end.
+    /// Handles the closing of one end of a connection, and notifies both ends. The close must not overtake data, so if
+    /// a message is still in flight (sent, but not yet delivered), `delivery.rs` notifies the other end later.
     pub fn on_close(&mut self, connection_id: u64, closed_by: Side) {
         let Some(connection) = self.connections.get_mut(&connection_id) else { return };
         let is_drained = !self.in_flight.iter().any(|message| message.connection == connection_id);
@@ -144,7 +141,7 @@ impl World {
 
     /// Records that the caller has stopped waiting for the responses to its open calls on the connection.
     fn record_responses_as_lost(&mut self, connection_id: u64) {
-        let at = self.allocate_event_time(None);
+        let at = self.allocate_event_time();
         for call_number in &self.connections[&connection_id].pending_calls {
             self.history.events.push((at, RunEvent::ResponseLost(*call_number)));
         }
@@ -178,7 +175,7 @@ impl World {
             && let Caller::Node(caller) = connection.from
             && let Some(pid) = connection.caller_pid
         {
-            self.enqueue(caller, pid, &format!("close {}", caller_end(connection_id)), b"");
+            self.enqueue_line(caller, pid, &format!("close {}", caller_end(connection_id)));
         }
     }
 
@@ -186,7 +183,7 @@ impl World {
         if let Some(connection) = self.connections.get(&connection_id)
             && let Some(pid) = connection.callee_pid
         {
-            self.enqueue(connection.to, pid, &format!("close {}", callee_end(connection_id)), b"");
+            self.enqueue_line(connection.to, pid, &format!("close {}", callee_end(connection_id)));
         }
     }
 }

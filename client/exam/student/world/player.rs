@@ -1,8 +1,7 @@
 //! Plays stories against a student's Python file, for both the web page and `client play FILE.py`.
 //!
-//! A *story* is a script of commands such as `crash 1`, and a *claim* is an assertion in a story. A *step* is the
-//! number of a story line, starting at 1. The *trace* has one line for each command, claim, call and printed line.
-//! Its lines are `TapeLine`s, which the web page can display.
+//! A *story* is a script of commands such as `crash 1`, and a *claim* is an assertion in a story. The *trace* of a run
+//! has one line for each command, claim, call and printed line.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -36,7 +35,7 @@ const MAX_MESSAGE_CHARS: usize = 160;
 /// The results of the story so far.
 #[derive(Default)]
 pub struct StoryResults {
-    /// The lines of the trace, each with the step that produced it.
+    /// The lines of the trace, each with its *step*: the number of the story line that produced it, starting at 1.
     pub trace: Vec<(usize, TapeLine)>,
     /// All messages, including those that are no longer in flight.
     message_log: MessageLog,
@@ -98,8 +97,8 @@ impl StudentPlayer {
 
     /// Gives `client exam` direct access to the simulated cluster.
     pub fn world_mut(&mut self) -> &mut World {
-        // The caller may change the cluster, so the next story must start from scratch. With the version cleared,
-        // `run_story` takes the file for a changed one, and does that.
+        // The caller may change the cluster, so the next story must start from scratch. Clearing the version makes
+        // `run_story` treat the file as changed, and restart the nodes.
         self.version.clear();
         &mut self.world
     }
@@ -187,7 +186,7 @@ impl StudentPlayer {
             Ok(()) => self.collect_results(step, command_line),
             // A rejected command does not appear in the trace.
             Err(error @ StoryError::InvalidLine(_)) => return Err(error),
-            // After any other error, the events so far do.
+            // After any other error, the trace shows the command and its events so far.
             Err(error) => {
                 self.collect_results(step, command_line);
                 return Err(error);

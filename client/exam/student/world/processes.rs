@@ -1,7 +1,7 @@
 //! Starts and stops the processes of a student's virtual-time nodes.
 //!
 //! A node starts as one *main process*, which may fork children. Each node has its own clock, which advances only when
-//! the node is told to run. The *shared clock* is the time of the whole cluster.
+//! the node is told to run.
 
 use std::{fs, io};
 
@@ -30,7 +30,8 @@ impl World {
             }
             let started_at = self.record_disruption(*id, RunEvent::Started(*id));
             self.history.started_at.insert(*id, started_at);
-            self.finish_turn(*id, MAIN_PROCESS)?;
+            // A new process reports once that it is idle, before it runs the student's file.
+            self.wait_for_turn_end(*id, MAIN_PROCESS)?;
         }
 
         self.run_until_listening(nodes)?;
@@ -69,7 +70,7 @@ impl World {
         fs::create_dir_all(&node_dir)?;
         fs::write(&file_copy, fs::read(&self.file)?)?;
 
-        // Only the clock and the number of starts survive a restart. The clock must not be behind the shared clock.
+        // Only the clock and the number of starts survive a restart. The clock must not be behind that of the cluster.
         let previous = std::mem::take(self.node_or_default(id));
         let shared_time = rounds_to_seconds(self.counters.rounds);
         let now = previous.now.max(shared_time);
@@ -79,7 +80,7 @@ impl World {
         let random_seed = start_count.to_string();
         let source_dir = self.file.parent().unwrap_or(&node_dir);
         // The new process passes these arguments to `live` in `held/node.py`.
-        let pid = self.fork_server.fork(&[
+        let pid = self.fork_server.start_node(&[
             &self.listener.port.to_string(),
             &self.listener.token,
             &id.0.to_string(),
@@ -87,7 +88,7 @@ impl World {
             &file_copy.display().to_string(),
             &source_dir.display().to_string(),
         ])?;
-        let main_process = self.listener.wait_for(pid).inspect_err(|_| self.fork_server.kill(pid))?;
+        let main_process = self.listener.wait_for(pid).inspect_err(|_| self.fork_server.end_node(pid))?;
 
         *self.node_or_default(id) = VirtualTimeNode {
             now,
@@ -110,12 +111,12 @@ impl World {
         let pids: Vec<u32> = processes.into_iter().flatten().map(|process| process.pid).collect();
         // Killing the main process also kills its children.
         if let Some(main_pid) = pids.first() {
-            self.fork_server.kill(*main_pid);
+            self.fork_server.end_node(*main_pid);
         }
 
         self.flush_output(id);
         let local_time = self.local_time(id);
-        let at = self.allocate_event_time(Some(local_time));
+        let at = self.allocate_node_event_time(local_time);
         self.history.record_stop(id, at);
 
         self.in_flight.retain(|message| message.to != id);
@@ -131,14 +132,16 @@ impl World {
         self.history.started_at.remove(&id);
     }
 
-    /// Queues a line and its payload for the node's process `pid`. They are sent when the process next runs.
-    pub fn enqueue(&mut self, id: NodeId, pid: u32, line: &str, payload: &[u8]) {
+    /// Queues a line for the node's process `pid`. It is sent when the process next runs.
+    pub fn enqueue_line(&mut self, id: NodeId, pid: u32, line: &str) {
+        self.enqueue_bytes(id, pid, format!("{line}\n").as_bytes());
+    }
+
+    pub fn enqueue_bytes(&mut self, id: NodeId, pid: u32, bytes: &[u8]) {
         let node = self.node_or_default(id);
         if node.is_running() {
             let inbox = node.inboxes.entry(pid).or_default();
-            inbox.extend_from_slice(line.as_bytes());
-            inbox.push(b'\n');
-            inbox.extend_from_slice(payload);
+            inbox.extend_from_slice(bytes);
         }
     }
 }

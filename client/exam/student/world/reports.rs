@@ -1,8 +1,8 @@
 //! Handles what a process of a student's node reports while it runs in virtual time: its output, its use of the
 //! network, and its child processes.
 //!
-//! `scheduler.rs` resumes a process for one *turn*. The turn ends when the process exits, or reports that it is *idle*,
-//! which means that all its threads are blocked.
+//! `scheduler.rs` lets a process run for one *turn*. The turn ends when the process exits, or reports that it is
+//! *idle*, which means that all its threads are blocked.
 
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
@@ -21,9 +21,9 @@ enum TurnEnd {
 }
 
 impl World {
-    /// Handles the reports of the node's process at `index` until its turn ends. A process that exits is removed.
+    /// Blocks until the process at `index` ends its turn, and handles its reports meanwhile. Removes it if it exits.
     /// Returns true if the turn has changed anything: a thread has run, or the process has exited.
-    pub fn finish_turn(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
+    pub fn wait_for_turn_end(&mut self, id: NodeId, index: usize) -> Result<bool, StoryError> {
         // Take the connection out of `self`, so that both can be borrowed. Put it back before an error is returned.
         let Some(slot) = self.node_or_default(id).processes.get_mut(index) else { return Ok(false) };
         let Some(mut process) = slot.take() else { return Ok(false) };
@@ -137,7 +137,7 @@ impl World {
 
         let index = self.node_or_default(id).processes.len();
         self.node_or_default(id).processes.push(Some(child));
-        self.finish_turn(id, index)?;
+        self.wait_for_turn_end(id, index)?;
         Ok(())
     }
 

@@ -33,7 +33,7 @@ impl World {
         Ok(())
     }
 
-    /// A node that is waiting for another node gets no time: it needs a message.
+    /// Returns true if the node owes a response, unless it is waiting for another node. Then only a message can help.
     fn needs_time_to_answer(&self, id: NodeId) -> bool {
         self.has_unanswered_call(id) && self.awaited_node(id).is_none()
     }

@@ -1,9 +1,10 @@
 //! Advances the virtual time of all the student's nodes together.
 //!
 //! The cluster has a *shared clock*, which advances in *rounds* of 10 ms. In a round, the messages that are due are
-//! delivered, and the nodes that have work run. Each node also has its own clock. That clock gets ahead of the shared
-//! clock when the node runs alone, for example on the `timer` command. Its lead is the node's `clock_offset`. A node
-//! keeps its lead while the shared clock advances.
+//! delivered, and the nodes that have work run.
+//!
+//! Each node also has its own clock, which gets ahead of the shared clock when the node runs alone, for example on the
+//! `timer` command. The node keeps this lead, its `clock_offset`, while the shared clock advances.
 
 use std::time::Duration;
 
@@ -85,8 +86,8 @@ impl World {
     }
 
     fn deliver_due_messages(&mut self, round: u64) -> Result<(), StoryError> {
-        // Remove the messages one at a time. Suppose that a node has sent two and then closed the connection. `deliver`
-        // passes the close on once `in_flight` has no more of them, which must not happen after the first.
+        // Remove the messages one at a time. `deliver` tells a receiver that a connection is closed once `in_flight`
+        // holds no further message for it. If two were removed together, the close would overtake the second.
         while let Some(index) = self.in_flight.iter().position(|message| message.arrival_round <= round) {
             let message = self.in_flight.remove(index);
             self.deliver(message)?;

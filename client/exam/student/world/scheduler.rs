@@ -1,8 +1,10 @@
 //! Advances the clock of a student's node, and lets its processes run in an order that is the same in every run.
 //!
-//! In virtual time, each node has its own clock, and its processes run only when they are told to. What arrives for a
-//! process in the meantime is queued in its *inbox*. In one *turn*, a process gets its inbox and a deadline. It may
-//! fire its timers up to that deadline, and then reports that it is *idle*: all its threads are blocked.
+//! In virtual time, each node has its own clock, and runs only when a test script (a *story*) tells it to. A node is
+//! usually one process, but has several if the student uses `multiprocessing` or `os.fork`.
+//!
+//! What arrives for a waiting process is queued in its *inbox*. In one *turn*, the process gets its inbox and a
+//! deadline. It may fire its timers up to that deadline, and then reports that all its threads are blocked.
 
 use raft_lab::types::NodeId;
 
@@ -12,15 +14,9 @@ use super::{MAIN_PROCESS, StoryError, VirtualTimeNode, World, abort_run};
 
 /// What a running node does when it calls another node before its deadline.
 #[derive(Clone, Copy, PartialEq)]
-enum OnCall {
+enum AfterCall {
     Continue,
     Pause,
-}
-
-impl OnCall {
-    fn must_pause(self, node: &VirtualTimeNode) -> bool {
-        self == OnCall::Pause && node.has_called_peer
-    }
 }
 
 impl World {
@@ -35,55 +31,60 @@ impl World {
 
     /// Runs the node until its clock reaches `deadline`.
     pub fn run_node(&mut self, id: NodeId, deadline: f64) -> Result<(), StoryError> {
-        self.run_processes(id, deadline, OnCall::Continue)
+        self.run_processes(id, deadline, AfterCall::Continue)
     }
 
     /// Like [`World::run_node`], but returns as soon as the node calls another node.
     pub fn run_node_until_call(&mut self, id: NodeId, deadline: f64) -> Result<(), StoryError> {
-        self.run_processes(id, deadline, OnCall::Pause)
+        self.run_processes(id, deadline, AfterCall::Pause)
     }
 
-    fn run_processes(&mut self, id: NodeId, deadline: f64, on_call: OnCall) -> Result<(), StoryError> {
+    /// Gives the node's processes turns until they have nothing left to do before `deadline`.
+    ///
+    /// A single process advances the clock itself as it fires its timers. Several processes share the clock, so they
+    /// run only at the current time, and this function moves the clock from one timer to the next.
+    fn run_processes(&mut self, id: NodeId, deadline: f64, after_call: AfterCall) -> Result<(), StoryError> {
         self.node_or_default(id).has_called_peer = false;
         for _ in 0..LIVELOCK_LIMIT {
-            let has_more_work = self.give_each_process_a_turn(id, deadline, on_call)?;
+            let has_more_work = self.give_each_process_a_turn(id, deadline, after_call)?;
             if has_more_work {
                 continue;
             }
 
             let node = self.node_or_default(id);
-            if !node.is_running() || on_call.must_pause(node) {
+            if !node.is_running() || node.must_pause(after_call) {
                 return Ok(());
             }
 
-            // A single process has already fired all timers up to the deadline. Several processes have run only at the
-            // current time, so move their clock to the next timer, and let them run again.
-            if node.processes.len() > 1
-                && let Some(timer) = node.next_timer()
-                && timer <= deadline
-            {
-                node.now = node.now.max(timer);
-            } else {
+            let has_several_processes = node.processes.len() > 1;
+            let next_timer = if has_several_processes { node.next_timer() } else { None };
+            let Some(due_timer) = next_timer.filter(|timer| *timer <= deadline) else {
                 node.now = node.now.max(deadline);
                 return Ok(());
-            }
+            };
+            node.now = node.now.max(due_timer);
         }
         abort_run(format!("{id} is still busy after {LIVELOCK_LIMIT} turns"))
     }
 
-    /// Returns true if the processes may have more to do before the node's clock advances further.
-    fn give_each_process_a_turn(&mut self, id: NodeId, deadline: f64, on_call: OnCall) -> Result<bool, StoryError> {
+    /// Runs the node's processes one after the other. Returns true if they need another turn before the clock moves on.
+    fn give_each_process_a_turn(
+        &mut self,
+        id: NodeId,
+        deadline: f64,
+        after_call: AfterCall,
+    ) -> Result<bool, StoryError> {
         let node = self.node_or_default(id);
         let process_count = node.processes.len();
-        // Several processes share the node's clock, so none of them may advance it.
-        let may_advance_clock = process_count == 1 && !on_call.must_pause(node);
+        let may_advance_clock = process_count == 1 && !node.must_pause(after_call);
         let turn_deadline = if may_advance_clock { deadline } else { node.now };
 
+        // If a process exits, the list shrinks, and this loop skips the next process. The result is then true, so the
+        // skipped process gets its turn next time. Both calls ignore an index beyond the end of the list.
         let mut made_progress = false;
-        // The list shrinks if a process exits. Both calls tolerate an index beyond its end.
         for index in 0..process_count {
-            self.resume_process(id, index, turn_deadline, on_call);
-            made_progress |= self.finish_turn(id, index)?;
+            self.start_turn(id, index, turn_deadline, after_call);
+            made_progress |= self.wait_for_turn_end(id, index)?;
         }
 
         self.deliver_loopback(id)?;
@@ -104,11 +105,12 @@ impl World {
         Ok(())
     }
 
-    /// Starts a turn of the process at `index`, and does not wait for its end.
-    fn resume_process(&mut self, id: NodeId, index: usize, deadline: f64, on_call: OnCall) {
+    /// Tells the process at `index` to run. [`World::wait_for_turn_end`] must follow.
+    fn start_turn(&mut self, id: NodeId, index: usize, deadline: f64, after_call: AfterCall) {
         self.counters.turns += 1;
         let node = self.node_or_default(id);
         let Some(slot) = node.processes.get_mut(index) else { return };
+        // A slot is empty only while `wait_for_turn_end` is using its process.
         let Some(process) = slot else { return };
 
         let inbox = node.inboxes.remove(&process.pid).unwrap_or_default();
@@ -116,14 +118,14 @@ impl World {
 
         // For example, `go 7.25 7.3 0` means: the time is 7.25 s, run until 7.3 s, and do not pause after a call.
         let now = node.now;
-        let pause_on_call = u8::from(on_call == OnCall::Pause);
-        process.send_line(&format!("go {now:?} {deadline:?} {pause_on_call}"));
+        let pause_after_call = u8::from(after_call == AfterCall::Pause);
+        process.send_line(&format!("go {now:?} {deadline:?} {pause_after_call}"));
     }
 
     /// Runs the nodes concurrently, each for `seconds` on its own clock. What they report is handled one node after
-    /// the other, so the result is deterministic.
+    /// the other, so the result is deterministic. A node's clock may stop early, so the caller must then advance it.
     pub fn run_concurrently(&mut self, nodes: &[NodeId], seconds: f64) -> Result<(), StoryError> {
-        // First resume each node that has only one process, so that these nodes run in parallel. A node with several
+        // Start a turn on each node that has only one process, so that these nodes run in parallel. A node with several
         // processes needs many turns, and runs afterwards.
         let mut resumed_nodes = Vec::new();
         let mut other_nodes = Vec::new();
@@ -131,15 +133,16 @@ impl World {
             let node = self.node_or_default(id);
             let deadline = node.now + seconds;
             if node.processes.len() == 1 {
-                self.resume_process(id, MAIN_PROCESS, deadline, OnCall::Continue);
+                self.start_turn(id, MAIN_PROCESS, deadline, AfterCall::Continue);
                 resumed_nodes.push((id, deadline));
             } else {
                 other_nodes.push((id, deadline));
             }
         }
 
+        // Only a node with unread messages runs again here. Otherwise, a newly forked process waits for the next run.
         for (id, deadline) in resumed_nodes {
-            self.finish_turn(id, MAIN_PROCESS)?;
+            self.wait_for_turn_end(id, MAIN_PROCESS)?;
             self.deliver_loopback(id)?;
             if self.node_or_default(id).has_unread_inbox() {
                 self.run_node(id, deadline)?;
@@ -150,5 +153,11 @@ impl World {
             self.run_node(id, deadline)?;
         }
         Ok(())
+    }
+}
+
+impl VirtualTimeNode {
+    fn must_pause(&self, after_call: AfterCall) -> bool {
+        after_call == AfterCall::Pause && self.has_called_peer
     }
 }
