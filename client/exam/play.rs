@@ -1,7 +1,5 @@
 //! `client play FILE.py`: runs a student's file as three nodes in virtual time. The nodes are controlled by a *story*,
 //! a script of commands such as `crash 1`. Virtual time is a simulated clock, which only the story advances.
-//!
-//! A link to the web UI can contain a whole story, encoded in its *fragment*, the part after `#`.
 
 use std::fs::File;
 use std::io;
@@ -84,8 +82,8 @@ fn serve_web_ui(
     server::serve_stories(arguments, player, &fragment)
 }
 
-/// Returns the URL fragment that opens a story in the web UI. `story_arg` is the name of a built-in story, a link, or a
-/// file path. A link is either a full URL or only its fragment.
+/// Returns the URL *fragment*, the part after `#`, that opens a story in the web UI. It can encode a whole story.
+/// `story_arg` is the name of a built-in story, a file path, or a link: either a full URL or only its fragment.
 fn story_fragment(story_arg: &str) -> Result<String, Failure> {
     // The fragment for a built-in story is its name.
     if STUDENT_STORIES.iter().any(|builtin| builtin.name == story_arg) {

@@ -1,8 +1,7 @@
 //! Scores the solutions that students have sent as links, and formats the results as a table.
 //!
 //! A solution is a *story*: a script of commands for a simulated Raft cluster. The story is encoded in the link's
-//! fragment, the part after `#`. A *level* is a puzzle whose goals the story must reach. A *move* is a command that
-//! counts towards the score, and fewer moves are better.
+//! fragment, the part after `#`. A *level* is a puzzle whose goals the story must reach.
 
 use raft_lab::play::{self, Score};
 
@@ -44,9 +43,9 @@ fn check_submission(Submission { name, fragment }: Submission) -> ResultRow {
     ResultRow { name, level: level.name, score, result }
 }
 
-/// An `error` in the story matters only if the goals have not been reached.
+/// Returns the text for the result column. An `error` in the story is shown only if the goals have not been reached.
 fn describe_result(score: Option<Score>, error: Option<String>) -> String {
-    // `Score::reached` is the number of moves that it took to reach all goals.
+    // `Score::reached` is the number of *moves*, the commands that count, that it took to reach all goals.
     match (score, error) {
         (Some(score), _) if score.reached.is_some() => score.to_string(),
         (_, Some(error)) => format!("not reached: {error}"),

@@ -21,9 +21,6 @@ use super::scan::{DELIMITERS, decode_story, is_fragment_char, next_link};
 use crate::stories::link::STORY_PREFIX;
 use crate::terminal::output::print_stderr;
 
-/// The maximum number of characters shown of a name. A name is repeated for each of its links, so without a limit the
-/// output could grow with the square of the input.
-const MAX_NAME_CHARS: usize = 256;
 /// Common column headings, in lower case. "Matrikelnummer" is German for student number.
 const HEADINGS: [&str; 8] = ["link", "url", "solution", "submission", "id", "email", "timestamp", "matrikelnummer"];
 
@@ -39,15 +36,17 @@ struct ParsedLine {
     fragments: Vec<String>,
 }
 
-/// Returns one submission for each link, and one for each name without a link.
+/// Returns one submission for each link, and one for each name without a link. If it skips a table's header, it
+/// prints a note to standard error.
 pub fn find_submissions(text: &str) -> Vec<Submission> {
     let lines = join_wrapped_stories(&mail::restore_lines(text));
     // Lines that are wrapped with a final `=` suggest that a mail program has encoded the text, including the names.
-    let has_soft_breaks = mail::has_soft_breaks(text);
+    let is_mail_encoded = mail::has_soft_breaks(text);
 
     let mut student_lines = &lines[..];
     if let Some(index) = find_header(&lines) {
-        print_stderr(format_args!("client: skipping the header {}, and any lines above it\n", shorten(&lines[index])));
+        let quoted_header = shorten(&lines[index]);
+        print_stderr(format_args!("client: skipping the header {quoted_header}, and any lines above it\n"));
         student_lines = &lines[index + 1..];
     }
 
@@ -55,7 +54,7 @@ pub fn find_submissions(text: &str) -> Vec<Submission> {
     // The latest name, as long as no link has been found for it.
     let mut pending_name: Option<String> = None;
     for line in student_lines {
-        let ParsedLine { name, fragments } = parse_line(line, has_soft_breaks);
+        let ParsedLine { name, fragments } = parse_line(line, is_mail_encoded);
 
         if name.is_some() {
             // The next student begins here, so the previous one has submitted no link.
@@ -80,7 +79,7 @@ pub fn find_submissions(text: &str) -> Vec<Submission> {
 }
 
 /// Returns the index of the table's header line. The header must come before all links, have several cells, and contain
-/// a common column heading. The test is strict so that a student's row is never skipped as a header.
+/// a common column heading. Together, these conditions make it unlikely that a student's row is taken for a header.
 fn find_header(lines: &[String]) -> Option<usize> {
     lines.iter().take_while(|line| next_link(line).is_none()).position(|line| looks_like_header(line))
 }
@@ -94,8 +93,9 @@ fn looks_like_header(line: &str) -> bool {
     cells.len() > 1 && cells.iter().any(is_heading)
 }
 
-/// Finds the links in a line. The name is the first text before, between or after them that is more than punctuation.
-fn parse_line(line: &str, has_soft_breaks: bool) -> ParsedLine {
+/// Splits a line into its links and the texts around them. The first text that is more than punctuation is the name:
+/// both `Ada,LINK,late` and `| LINK | Ada |` give `Ada`.
+fn parse_line(line: &str, is_mail_encoded: bool) -> ParsedLine {
     let mut fragments = Vec::new();
     let mut other_texts = Vec::new();
     let mut rest = line;
@@ -106,7 +106,7 @@ fn parse_line(line: &str, has_soft_breaks: bool) -> ParsedLine {
     }
     other_texts.push(rest);
 
-    let mut names = other_texts.into_iter().map(|text| extract_name(&mail::decode_name(text, has_soft_breaks)));
+    let mut names = other_texts.into_iter().map(|text| extract_name(&mail::decode_name(text, is_mail_encoded)));
     let name = names.find(|name| !name.is_empty());
     ParsedLine { name: name.map(abbreviate_name), fragments: without_repetitions(&fragments) }
 }
@@ -114,6 +114,7 @@ fn parse_line(line: &str, has_soft_breaks: bool) -> ParsedLine {
 /// An email or a chat may repeat a link, in full or truncated. Drops each fragment that equals an earlier one, or that
 /// is a prefix of a longer one.
 fn without_repetitions(fragments: &[String]) -> Vec<String> {
+    // One line may hold very many links, so avoid comparing all pairs: search a sorted copy and a set instead.
     let mut sorted = fragments.to_vec();
     sorted.sort();
 
@@ -128,8 +129,7 @@ fn without_repetitions(fragments: &[String]) -> Vec<String> {
     kept
 }
 
-/// Uses a binary search, because one line may hold very many links. If longer fragments start with `fragment`, one of
-/// them follows it directly in sorted order.
+/// If longer fragments start with `fragment`, one of them follows it directly in sorted order.
 fn is_prefix_of_longer(fragment: &str, sorted: &[String]) -> bool {
     let next_index = sorted.partition_point(|other| other.as_str() <= fragment);
     sorted.get(next_index).is_some_and(|next| next.starts_with(fragment))
@@ -159,14 +159,23 @@ fn remove_tags(text: &str) -> String {
     result
 }
 
+/// A name is repeated for each of its links, so without this limit the output could grow with the square of the input.
+const MAX_NAME_CHARS: usize = 256;
+
 /// Replaces the end of an overlong name by a checksum, so that names with the same beginning still differ.
 fn abbreviate_name(name: String) -> String {
-    let shown = cut(&name, MAX_NAME_CHARS);
-    if shown == name { name } else { format!("{shown} {:08x}", crc32(0, name.as_bytes())) }
+    let truncated = cut(&name, MAX_NAME_CHARS);
+    if truncated == name {
+        return name;
+    }
+
+    let initial_checksum = 0;
+    let checksum = crc32(initial_checksum, name.as_bytes());
+    format!("{truncated} {checksum:08x}")
 }
 
-/// Rejoins the links that a mail program has wrapped in the middle of their story, without marking the line break. Only
-/// decoding the story shows where such a link ends, so [`mail::restore_lines`] has not joined them.
+/// Joins the lines of each link that a mail program has wrapped without marking the line break. [`mail::restore_lines`]
+/// cannot do this, because the end of such a link is found only by decoding its story.
 fn join_wrapped_stories(lines: &[String]) -> Vec<String> {
     let mut joined = Vec::new();
     let mut rest = lines;
@@ -194,18 +203,21 @@ fn count_lines_to_join(lines: &[String]) -> usize {
         return 1;
     }
 
-    let mut max_count = 1;
-    while max_count < lines.len() && may_continue_story(&lines[max_count - 1], &lines[max_count]) {
-        max_count += 1;
-    }
-    if max_count == 1 {
+    let continuations = lines.windows(2).take_while(|pair| may_continue_story(&pair[0], &pair[1]));
+    let with_last_line = 1 + continuations.count();
+    if with_last_line == 1 {
         return 1;
     }
+    let without_last_line = with_last_line - 1;
 
-    // The last of these lines is probably a name if a link without a name follows it. Try the likelier reading first.
-    let following_link = lines.get(max_count).and_then(|line| next_link(line));
+    // The last of these lines is probably a name if a link without a name follows it. Try the likelier count first.
+    let following_lines = &lines[with_last_line..];
+    let following_link = following_lines.first().and_then(|line| next_link(line));
     let is_last_likely_a_name = following_link.is_some_and(|link| extract_name(link.before).is_empty());
-    let counts_to_try = if is_last_likely_a_name { [max_count - 1, max_count] } else { [max_count, max_count - 1] };
+    let mut counts_to_try = [with_last_line, without_last_line];
+    if is_last_likely_a_name {
+        counts_to_try.reverse();
+    }
 
     counts_to_try.into_iter().find(|count| ends_with_valid_story(&lines[..*count].concat())).unwrap_or(1)
 }

@@ -52,8 +52,8 @@ fn ends_link(c: char) -> bool {
     c.is_whitespace() || ['"', '<', '>', ')', ']'].contains(&c)
 }
 
-/// Returns the offset at which the first fragment starts. That is after any of the [`FRAGMENT_MARKERS`] if `story.`
-/// follows. Inside a URL, it is also after a `#` or `%23` with other text, such as the name in `http://a/#figure8`.
+/// Returns the offset at which the first fragment starts. A story may follow any of the [`FRAGMENT_MARKERS`]. Other
+/// fragments, such as the name in `http://a/#figure8`, count only inside a URL, and only after `#` or `%23`.
 fn find_fragment_start(text: &str) -> Option<usize> {
     let mut is_in_url = false;
     for (offset, c) in text.char_indices() {

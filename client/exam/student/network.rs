@@ -3,9 +3,6 @@
 //! Each node loads `lab_network.py`, which intercepts its sockets. Before a node connects to another node, it looks up
 //! the callee's name in the *directory service*. The directory service returns the port of the *relay*, a proxy that
 //! forwards and records the calls. As in Docker, the name of a stopped node does not resolve.
-//!
-//! Each node also keeps one connection to the directory service open, its *control connection*. That connection tells
-//! the node when to start and when to exit, and it closes when the node has exited.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -67,7 +64,8 @@ impl Network {
         unpoisoned(self.history.lock())
     }
 
-    /// Terminates the node's process.
+    /// Terminates the node's process through its *control connection*, which the process keeps open to the directory
+    /// service. The connection tells the process when to start and when to exit, and closes when it has exited.
     pub fn stop(&self, node: NodeId) {
         let mut history = self.history();
         history.record_stop(node, self.clock.now());
@@ -218,8 +216,8 @@ impl Network {
             .control_connections
             .insert(node, RealTimeControlConnection { peer_port: port, stream: stream.try_clone()? });
 
-        // The read returns when the connection closes.
-        let result = stream.read(&mut [0]);
+        // The read returns when the connection closes. Record the stop even if the read fails.
+        let read_result = stream.read(&mut [0]);
 
         let mut history = self.history();
         // If the node has been restarted in the meantime, the stored connection belongs to its new process. Keep that
@@ -228,7 +226,7 @@ impl Network {
             history.control_connections.remove(&node);
             history.record_stop(node, self.clock.now());
         }
-        result?;
+        read_result?;
         Ok(())
     }
 }
@@ -261,10 +259,12 @@ impl Network {
                 thread::sleep(delay);
             }
 
+            let no_timeout = None;
             let response = match fault {
                 Some(LinkFault::Cut) => Err(io::ErrorKind::ConnectionRefused.into()),
-                _ => self.forward(to, &message.bytes_without_accept_encoding(), None),
+                _ => self.forward(to, &message.bytes_without_accept_encoding(), no_timeout),
             };
+            // Record a failed call too, before its error closes the connection.
             self.record_response(&mut recorded_call, &response);
 
             let response = response?;
@@ -292,7 +292,7 @@ impl Network {
             history.peer_calls(split_vote_at..).filter(|call| call.is_vote_request()).collect();
         let has_rival = vote_requests.iter().any(|call| call.from != Caller::Node(sender));
 
-        // The list can be empty, because it omits a node's requests to itself.
+        // The list omits a node's requests to itself, so it can be empty. The wait then counts from the clock's start.
         let first_request_at = vote_requests.first().map_or(0.0, |call| call.at);
         let has_time_left = self.clock.now() < first_request_at + SPLIT_VOTE_MAX_WAIT;
         has_time_left && !has_rival

@@ -4,13 +4,9 @@
 //! A line is a `TapeLine`: a text, and JSON members whose names the page's JavaScript defines. `kind` is the type of
 //! the line, `call` is the text to display, and `words` is a string that the client has appended to the log.
 //!
-//! The page draws arrows from causes to effects. A cause lists *keys* in the member `shows`, and an effect lists keys
-//! in `needs`. A key is a name with a range of times. Two keys match if they have the same name, and the effect's time
-//! is within the cause's range. The key for a client's append matches by its name alone.
-//!
 //! There are three kinds of time:
 //! - `at` is the time of an event in the history, in seconds since the start of the run.
-//! - The *wall time* is `at` plus the time at which the run started. Keys use it.
+//! - The *wall time* is `at` plus the time at which the run started. The page's arrows use it.
 //! - The *line time* is what the page shows. In real time, it is the wall time. In virtual time, each node has its own
 //!   clock, and the line time comes from that clock (see `node_clocks.rs`).
 
@@ -152,7 +148,7 @@ impl PageWriter {
         self.last_shown.retain(|(other, _), _| *other != node);
 
         // The page expects the same members as for the start of a Rust node. Those that do not apply to a student's
-        // node get dummy values. `lab` marks a student's node, and `held` means virtual time.
+        // node get dummy values. `lab` marks a student's node, `held` means virtual time, and `needs` lists causes.
         let data = members! {
             kind: "start",
             lab: true,
@@ -209,7 +205,11 @@ impl PageWriter {
         self.lanes.entry(node).or_insert(Lane { node: node.0, term: 0, role: FOLLOWER })
     }
 
-    /// Returns a key for the `needs` member. It refers to the cause `name`, and its range is the single time `at`.
+    /// Returns a key for the `needs` member, which refers to the cause `name` at the time `at`.
+    ///
+    /// A *key* is a name with a range of times. A cause lists keys in the member `shows`, and an effect in `needs`. The
+    /// page draws an arrow between them if the names are equal, and the effect's time is within the cause's range. The
+    /// key for a client's append matches by its name alone.
     fn cause_at(&self, name: &str, at: f64) -> Json {
         let millis = millis_of_day(self.wall_time(at));
         cause_key(name, millis, millis)

@@ -101,7 +101,7 @@ impl TracebackParser {
             return kind;
         }
 
-        // Any other line ends a group. In the middle of a traceback it does not, because another thread has printed it.
+        // Any other line ends the group, unless a traceback is unfinished. Then the line comes from another thread.
         if !self.in_traceback() {
             self.in_group = false;
         }
@@ -200,8 +200,8 @@ impl TracebackParser {
             self.ends_thread = true;
         }
 
-        // Python prints that header only once for a chain of tracebacks, so it applies until ordinary output follows.
-        // The lines between chained tracebacks are empty or end with a colon.
+        // Python prints `Exception in thread` only once for a chain of tracebacks, so keep `ends_thread` until ordinary
+        // output follows. The lines between chained tracebacks are empty or end with a colon.
         let may_be_inside_chain = self.in_traceback() || line.is_empty() || line.ends_with(':');
         if !may_be_inside_chain {
             self.ends_thread = false;

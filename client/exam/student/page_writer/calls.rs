@@ -7,8 +7,7 @@
 //! node_2 request_vote(5, 1) = True    in the callee's lane
 //! ```
 //!
-//! A student's node does not report its role or its term, so both are inferred from the calls. A *leader poll* is a
-//! call of `is_leader()`. A time named `at` is in seconds since the start of the run.
+//! A student's node does not report its role or its term, so both are inferred from the calls.
 //!
 //! The page's JavaScript defines the JSON members of a line:
 //! - `kind` is the type of the line, and `call` is the text to display.
@@ -30,7 +29,7 @@ use crate::terminal::json::members;
 /// The maximum length of [`PageWriter::appended_strings`].
 const MAX_TRACKED_STRINGS: usize = 100;
 const MAX_SHOWN_STRING_CHARS: usize = 120;
-/// Repeated requests share one line. An arrow leads from it to the response of each such request within this period.
+/// Repeated requests share one line. Arrows lead from that line to the responses to the requests within this period.
 const RESPONSE_ARROW_MILLIS: u64 = 60_000;
 
 impl PageWriter {
@@ -57,7 +56,7 @@ impl PageWriter {
                 self.push_response_line(call);
             }
         } else if call.is_leader_poll() {
-            // Nodes are polled every second, so show the reply only when the node becomes the leader.
+            // `is_leader()` is polled every second, so show the reply only when the node becomes the leader.
             if call.returned_truthy() {
                 self.announce_if_new_leader(at, call.to, &text);
             }
