@@ -5,9 +5,6 @@
 //!
 //! The visited states form a tree, which stores only the moves between them. Each pass of the search walks down from
 //! the root, rebuilds the states of the deepest level by replaying the moves, and adds the next level.
-//!
-//! A state is added only if its hash is new. States that differ only by a *permutation*, a renumbering of the nodes,
-//! have the same *canonical* hash.
 
 use std::collections::HashMap;
 
@@ -41,18 +38,21 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     let mut history = History::default();
     for line in Story::read(story).lines {
         cluster.execute_instruction(&line.says)?;
+        // Record the leaders and committed entries. Violations count only once the search has started.
         history.observe(&ClusterState::from_cluster(&cluster));
     }
     let initial_state = SearchState::new(ClusterState::from_cluster(&cluster), history);
 
-    // The ids of the nodes' data directories occur in the state too, so a permutation must know them.
+    // States that differ only by a *permutation*, a renumbering of the nodes, get the same *canonical* hash. The ids of
+    // the nodes' data directories also stand for nodes, so a permutation must know these ids.
     let disks: Vec<u64> = cluster.nodes.values().map(|node| node.config.disk.0).collect();
     let goal = SearchGoal::from_story(story, cluster.members())?;
     let problem = Problem { bounds, goal, permutations: Permutation::all(&disks) };
 
     let mut search = Search::new(problem, &initial_state);
     if let Some(path) = search.find_path(&initial_state) {
-        search.result.story = Some(moves_to_commands(cluster, initial_state, &path, &search.problem)?);
+        let commands = moves_to_commands(cluster, initial_state, &path, &search.problem)?;
+        search.result.story = Some(commands);
     }
     Ok(search.result)
 }
@@ -198,7 +198,7 @@ impl Search {
             return Outcome::TooManyStates;
         }
         if is_last_move {
-            // The next states were skipped above, but some may be new. `Exhausted` could report a complete search.
+            // The next states were not added above, but some may be new. So the search must not count as complete.
             return Outcome::MayGrow;
         }
         if child_count > 0 { Outcome::MayGrow } else { Outcome::Exhausted }

@@ -5,10 +5,7 @@
 //! hash per *permutation*, which is a renumbering of the nodes. These hashes are computed once and cached. All calls
 //! for one cluster must therefore pass the same `permutations` and `log_output`.
 //!
-//! The search can inject a *bug* into the nodes: a deliberate violation of a rule of Raft. Some fields matter only
-//! with a bug.
-//!
-//! Small numbers share one `u64` before they are hashed, as in `(term << 8) | vote`. The shifts only keep them apart.
+//! Several small numbers share one `u64`, as in `(term << 8) | vote`. The shifts keep them from overlapping.
 
 use super::cluster_state::{ClusterState, Envelope, Node};
 use super::goal::LogOutput;
@@ -33,12 +30,13 @@ impl Node {
 impl ClusterState {
     /// Returns the message's hash under each permutation.
     pub fn message_hashes(&self, envelope: &Envelope, permutations: &[Permutation], log_output: LogOutput) -> Vec<u64> {
-        // The first leader gives the cluster an id. Only a bug can make the nodes disagree about it.
+        // The first leader gives the cluster an id. The nodes can disagree about that id only if the search has
+        // injected a *bug* into them, which is a deliberate violation of a rule of Raft.
         let sender_cluster = if self.bug.is_some() { envelope.hello.cluster } else { None };
         let hash_under = |permutation| hash_message(envelope, sender_cluster, permutation, log_output);
         let cached_hashes = envelope.cached_hashes.get_or_init(|| permutations.iter().map(hash_under).collect());
 
-        // This flag depends on the leader's current state, so it cannot be cached. It replaces the lowest bit instead.
+        // `has_new_round` depends on the leader's current state, so it is not cached. It replaces each lowest bit.
         let new_round_bit = u64::from(self.has_new_round(envelope));
         cached_hashes.iter().map(|hash| (hash & !1) | new_round_bit).collect()
     }
@@ -120,7 +118,7 @@ fn hash_message(
     hasher.finish() as u64
 }
 
-/// Each type of message has its own tag. No `round` is hashed here: `has_new_round` covers what matters about it.
+/// Each type of message has its own tag. `message_hashes` adds `has_new_round` in place of the `round` fields.
 fn add_body(hasher: &mut StateHasher, body: &Body, permutation: &Permutation, log_output: LogOutput) {
     match body {
         // `voter` is set only after a node has lost its disk, which never happens in the search.

@@ -49,8 +49,9 @@ impl SearchGoal {
         let mut steps = Vec::new();
         for goal in story.lines().filter(|line| line.starts_with("goal ")) {
             let (_, claim) = goal.split_once("see ").ok_or("a goal must contain `see`")?;
-            if let Some(property) = claim.strip_prefix("judge: ") {
-                return judge::property(property).map(SearchGoal::Violation);
+            if let Some(property_name) = claim.strip_prefix("judge: ") {
+                let property = judge::property(property_name)?;
+                return Ok(SearchGoal::Violation(property));
             }
             steps.push(parse_step(claim, members)?);
         }

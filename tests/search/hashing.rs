@@ -1,10 +1,8 @@
 //! The state-space search must recognize states that differ only in the numbering of the nodes. So before it hashes a
 //! value, it renumbers the node ids in it with a [`Permutation`], and encodes the result as a `u64`.
 //!
-//! Small numbers share one `u64`, as in `(term << 40) | (index << 24)`. The shifts only keep them apart.
-//!
-//! Two other ids also stand for nodes. Each node's data directory has a *disk id*. The first leader makes its disk id
-//! the *cluster id*, and *registers* that and the nodes' disk ids in a log entry.
+//! Several small numbers share one `u64`, as in `(term << 40) | (index << 24)`. The shift amounts are arbitrary, but
+//! the numbers must not overlap.
 
 use crate::types::{ClusterId, Command, Entry, Identity, NodeId};
 
@@ -22,7 +20,8 @@ impl StateHasher {
         StateHasher { high: 0x243f_6a88_85a3_08d3, low: 0x1319_8a2e_0370_7344 }
     }
 
-    /// Mixes the value into both halves of the hash, in a different way for each.
+    /// Mixes the value into both halves of the hash. The rotation and the additions only scramble the bits further,
+    /// in a different way for each half.
     pub fn add(&mut self, value: u64) {
         self.high = mix(self.high ^ value, 0xa076_1d64_78bd_642f).wrapping_add(value);
         self.low = mix(self.low ^ value.rotate_left(31), 0xe703_7ed1_a0b4_28db).wrapping_add(self.high);
@@ -39,26 +38,18 @@ fn mix(a: u64, b: u64) -> u64 {
     (product as u64) ^ ((product >> 64) as u64)
 }
 
-/// Puts a *tag* in the top four bits of the value. Each variant of an enum gets its own tag, so that variants with
-/// equal contents have different hashes.
+/// Puts `tag` in the top four bits of the value. A caller that hashes an enum gives each variant its own tag, so that
+/// variants with equal contents have different hashes.
 pub fn tagged(tag: u64, value: u64) -> u64 {
     (tag << 60) | value
 }
-
-// The encoding of a command has a flag for its kind. A no-op is encoded as 0.
-/// The lower bits hold the n of `SET n`.
-const SET_FLAG: u64 = 1 << 16;
-/// The lower bits hold a hash of the text.
-const OTHER_TEXT_FLAG: u64 = 1 << 17;
-/// The lower bits hold the cluster id and the set of registered nodes.
-const REGISTRATION_FLAG: u64 = 1 << 18;
 
 /// A renumbering of the nodes. No rule of Raft depends on the value of a node id, so renumbered states are equivalent.
 #[derive(Clone, Debug)]
 pub struct Permutation {
     /// The new ids of node_1, node_2 and so on.
     pub new_ids: Vec<u64>,
-    /// The disk ids of the nodes, in the same order. They tell which node a cluster id stands for.
+    /// The ids of the nodes' *disks* (data directories), in the same order.
     pub disks: Vec<u64>,
 }
 
@@ -97,19 +88,31 @@ impl Permutation {
         nodes.fold(0, |bits, id| bits | (1 << self.encode_node(*id)))
     }
 
-    /// A cluster id is the disk id of one node. Returns that node's new id, or 0 if there is no such node.
+    /// The first leader uses its disk id as the *cluster id*, so a cluster id stands for a node. If node_2 was the
+    /// first leader, this returns the new id of node_2. Returns 0 if there is no cluster id, or no node has that disk.
     pub fn encode_cluster(&self, cluster: Option<ClusterId>) -> u64 {
         let Some(ClusterId(first_leader_disk)) = cluster else { return 0 };
         let first_leader_index = self.disks.iter().position(|&disk| disk == first_leader_disk);
         first_leader_index.map_or(0, |index| self.new_ids[index])
     }
 
-    /// Encodes a cluster id together with the set of nodes that have a registered disk.
+    /// Encodes a cluster id together with the set of nodes whose disk ids are known.
     pub fn encode_identity(&self, identity: &Identity) -> u64 {
         let Identity { cluster, disks } = identity;
         (self.encode_cluster(*cluster) << 32) | self.encode_node_set(disks.keys())
     }
+}
 
+// The kinds of command. Each has its own bit, and a no-op has none.
+const SET_BIT: u64 = 1 << 16;
+const OTHER_TEXT_BIT: u64 = 1 << 17;
+const REGISTRATION_BIT: u64 = 1 << 18;
+
+impl Permutation {
+    /// ```text
+    /// bits:  40 and up  24 to 39  16 to 18         0 to 16
+    ///        term       index     kind of command  its contents, which stay below the bit of its kind
+    /// ```
     pub fn encode_entry(&self, entry: &Entry) -> u64 {
         let Entry { id, command } = entry;
         (id.term << 40) | (id.index << 24) | self.encode_command(command)
@@ -119,11 +122,11 @@ impl Permutation {
         match command {
             Command::Noop => 0,
             Command::Append { text, .. } => self.encode_appended_text(text),
-            // The entry that registers the cluster id and the nodes' disks.
+            // A leader *registers* the cluster id and the nodes' disk ids with this command.
             Command::Names(registration) => {
                 let cluster = self.encode_cluster(registration.cluster);
                 let nodes = self.encode_node_set(registration.disks.keys());
-                REGISTRATION_FLAG | (cluster << 8) | nodes
+                REGISTRATION_BIT | (cluster << 8) | nodes
             }
             other => unreachable!("the search never appends {other:?}"),
         }
@@ -134,14 +137,15 @@ impl Permutation {
         if let Some(number) = text.strip_prefix("SET ")
             && let Ok(id) = number.parse()
         {
-            return SET_FLAG | self.encode_node(NodeId(id));
+            return SET_BIT | self.encode_node(NodeId(id));
         }
 
-        // Any other text comes from the commands that set up the search. Hash it into the bits below its flag.
+        // Any other text comes from the commands that set up the search.
+        const HASH_LIMIT: u64 = OTHER_TEXT_BIT;
         let mut hash = 0;
         for byte in text.bytes() {
-            hash = (hash * 31 + u64::from(byte)) % OTHER_TEXT_FLAG;
+            hash = (hash * 31 + u64::from(byte)) % HASH_LIMIT;
         }
-        OTHER_TEXT_FLAG | hash
+        OTHER_TEXT_BIT | hash
     }
 }

@@ -158,7 +158,7 @@ fn search_model_matches_virtual_cluster() {
 }
 
 /// Compares the model with the virtual cluster after each of 60 random moves. Returns how often `judge` reported a
-/// violation. It reports a violation again after each later move.
+/// violation. The same violation counts again after each later move.
 fn compare_random_run(seed: u64) -> usize {
     let mut rng = Random::from_seed(seed);
     let mut cluster = cluster_for_seed(seed);

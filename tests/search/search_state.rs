@@ -2,9 +2,6 @@
 //!
 //! A *move* is a timer firing, a message delivery, a crash, a restart or a client request. A *path* is a sequence of
 //! moves from the initial state.
-//!
-//! The search visits each state only once, and recognizes it by its hash. States that differ only by a *permutation*, a
-//! renumbering of the nodes, behave alike. So they get the same hash.
 
 use super::cluster_state::{ClusterState, Move};
 use super::goal::{GoalProgress, SearchGoal};
@@ -48,7 +45,7 @@ impl Default for Bounds {
 pub struct Problem {
     pub bounds: Bounds,
     pub goal: SearchGoal,
-    /// All permutations of the node ids.
+    /// All *permutations*: the ways to renumber the nodes.
     pub permutations: Vec<Permutation>,
 }
 
@@ -64,7 +61,8 @@ pub struct SearchState {
     reads: usize,
 }
 
-/// Identifies a state. It is the same for states that differ only in the numbering of the nodes.
+/// The search visits each state only once, and recognizes it by this hash. States that differ only in the numbering of
+/// the nodes behave alike, so they get the same hash.
 pub struct CanonicalHash {
     /// The hash of everything except the messages in flight.
     pub without_messages: u128,
@@ -139,7 +137,7 @@ impl SearchState {
     /// Repeats a move that the search has made before, and then drops the messages in flight that are duplicates or can
     /// no longer have an effect.
     pub fn replay(&mut self, next_move: Move, problem: &Problem) {
-        // Whether this move reaches the goal is known from the first time.
+        // Ignore the result, because the search checked the goal when it first made this move.
         self.apply_and_check_goal(next_move, &problem.goal);
         self.cluster.prune_messages(&problem.permutations, problem.goal.log_output());
     }

@@ -3,7 +3,7 @@
 //! `src/raft/state.rs`, so it also has the search's other accesses to the private fields of `Raft`.
 //!
 //! Node ids are hashed through a *permutation*, a renumbering of the nodes, because the numbering does not affect
-//! behaviour. Small numbers share one `u64`, as in `(term << 8) | vote`. The shifts only keep them apart.
+//! behaviour. Small numbers share one `u64`, as in `(term << 8) | vote`. The shifts keep them from overlapping.
 //!
 //! # How to add a node field in `src/raft`
 //!
@@ -110,7 +110,7 @@ fn hash_progress(leader: &Leader, permutation: &Permutation) -> u64 {
         let is_current_round_new = u64::from(leader.round > progress.acknowledged_round);
         hasher.add((progress.acknowledged_index << 40) | (is_current_round_new << 20) | progress.commit_sent);
 
-        // The leader *probes* with one request at a time until the logs match. Then it no longer waits for replies.
+        // The leader *probes* with one request at a time until the logs match. After that, it sends without waiting.
         hasher.add(match progress.mode {
             Mode::Probe { in_flight: false } => 0,
             Mode::Probe { in_flight: true } => 1,
