@@ -73,7 +73,7 @@ impl Crash {
     }
 
     /// Starts a node on the image. Asserts that it recovers an allowed state, that it reports each file that it
-    /// removes, and that a second startup has nothing to repair. Returns true if the first one has repaired anything.
+    /// removes, and that a second startup has nothing to repair. Returns true if the first startup made repairs.
     pub fn check_recovery(&self) -> bool {
         let root = TempDir::new();
         self.image.write(&root.0);

@@ -1,12 +1,13 @@
 //! Finds out which writes a power loss could undo. The real files cannot tell, because a write is visible at once, even
 //! if it has only reached the page cache in memory.
 //!
-//! The code under test works on real files in a temporary directory, but a [`Model`] replaces its syncs. For each file
-//! and directory (each [`Inode`]), the model keeps the *cached* version, which the real one has now, and the *durable*
-//! version, as of its last sync. A [`Moment`] is a copy of all these versions.
+//! So the code under test works on real files in a temporary directory, but a [`Model`] replaces its syncs:
 //!
-//! A test runs its code inside [`Disk::run`], which returns a moment for each sync. [`Moment::cut_power`] then lists
-//! what a power loss can leave on the disk, each outcome as an [`Image`] of all files.
+//! ```text
+//! let disk = Disk::new(&image);                  // an `Image` is a directory tree in memory
+//! let (result, moments) = disk.run(operation);   // one `Moment` for each sync in `operation`
+//! let images = moments[0].cut_power();           // all that a power loss just before the first sync can leave
+//! ```
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -32,8 +33,7 @@ impl Disk {
     pub fn new(image: &Image) -> Disk {
         let disk = Disk::unsynced(image);
 
-        // Capturing a moment makes the model discover the files. Then sync them all.
-        disk.capture_moment();
+        disk.model.borrow_mut().scan_files();
         for inode in disk.model.borrow_mut().inodes.values_mut() {
             inode.sync();
         }
@@ -60,13 +60,16 @@ impl Disk {
     }
 
     pub fn capture_moment(&self) -> Moment {
-        self.model.borrow_mut().capture_moment()
+        let mut model = self.model.borrow_mut();
+        let root = model.scan_files();
+        Moment { root, inodes: model.inodes.clone() }
     }
 
-    /// Runs `operation`. Also returns the moment before each of its syncs, when the most can be lost.
+    /// Runs `operation`. Also returns the moment just before each of its syncs, because the most data is unsynced then.
     pub fn run<T>(&self, operation: impl FnOnce() -> T) -> (T, Vec<Moment>) {
         let model = self.model.clone();
-        let result = sync::with_mock(move |file| model.borrow_mut().sync(file), operation);
+        let fake_sync = move |file: &File| model.borrow_mut().sync(file);
+        let result = sync::with_mock(fake_sync, operation);
         let moments = std::mem::take(&mut self.model.borrow_mut().moments);
         (result, moments)
     }
@@ -81,7 +84,8 @@ impl Disk {
     }
 }
 
-/// Keeps the cached and the durable version of everything below `dir`.
+/// Keeps two versions of each [`Inode`] (file or directory) below `dir`. The *cached* version is what the real one has
+/// now, and the *durable* version is what it had at its last sync.
 struct Model {
     dir: TempDir,
     inodes: BTreeMap<InodeId, Inode>,
@@ -95,14 +99,13 @@ struct Model {
 }
 
 impl Model {
-    /// Reads all real files again, and returns a copy of their versions.
-    fn capture_moment(&mut self) -> Moment {
-        let root = self.refresh(&self.dir.0.clone());
-        Moment { root, inodes: self.inodes.clone() }
+    /// Adds the new files to `inodes`, and updates all cached versions. Returns the id of the top directory.
+    fn scan_files(&mut self) -> InodeId {
+        self.scan(&self.dir.0.clone())
     }
 
     /// Updates the cached versions at and below `path`. The durable version of a new inode is empty.
-    fn refresh(&mut self, path: &Path) -> InodeId {
+    fn scan(&mut self, path: &Path) -> InodeId {
         let file = File::open(path).unwrap();
         let metadata = file.metadata().unwrap();
         let id = id_of(&metadata);
@@ -113,12 +116,12 @@ impl Model {
             None => Inode::File(Versions::default()),
         };
         match &mut inode {
-            Inode::File(bytes) => bytes.cached = read_bytes(&file),
-            Inode::Directory(names) => {
-                names.cached.clear();
+            Inode::File(versions) => versions.cached = read_bytes(&file),
+            Inode::Directory(versions) => {
+                versions.cached.clear();
                 for (name, child_path) in directory_entries(path) {
-                    let child_id = self.refresh(&child_path);
-                    names.cached.insert(name, child_id);
+                    let child_id = self.scan(&child_path);
+                    versions.cached.insert(name, child_id);
                 }
             }
         }
@@ -131,34 +134,30 @@ impl Model {
     /// Takes the place of a real sync. `fsync` and `fdatasync` have the same effect here.
     fn sync(&mut self, file: &File) -> io::Result<()> {
         let metadata = file.metadata().unwrap();
-        // This comes before the lookup, because it adds `file` to `self.inodes` if the file is new.
-        let moment = self.capture_moment();
+        let id = id_of(&metadata);
+        let root = self.scan_files();
 
-        // The ancestors of the temporary directory are not modelled.
-        let Some(inode) = self.inodes.get_mut(&id_of(&metadata)) else { return Ok(()) };
-        self.moments.push(moment);
+        // The code under test also syncs the directories above the temporary one, which the model does not contain.
+        if !self.inodes.contains_key(&id) {
+            return Ok(());
+        }
+        self.moments.push(Moment { root, inodes: self.inodes.clone() });
         self.sync_count += 1;
 
+        // When a sync fails, Linux gives up on the file's data: a later sync succeeds without writing that data. The
+        // model marks such a file with a modification time of zero, so that the next write removes the mark.
         if self.failing_sync == Some(self.sync_count) {
-            mark_sync_failed(file);
+            file.set_modified(UNIX_EPOCH).unwrap();
             return Err(io::Error::other("injected error"));
         }
 
-        // Linux gives up on the data of a failed sync. A later sync succeeds without writing it, unless it has changed.
-        if !is_unchanged_since_failed_sync(&metadata) {
-            inode.sync();
+        // The model ignores the mark on a directory, so a second sync repairs a directory.
+        let is_marked_file = !metadata.is_dir() && metadata.modified().unwrap() == UNIX_EPOCH;
+        if !is_marked_file {
+            self.inodes.get_mut(&id).unwrap().sync();
         }
         Ok(())
     }
-}
-
-/// Sets the file's modification time to zero. The next write sets it to the current time, and so removes the mark.
-fn mark_sync_failed(file: &File) {
-    file.set_modified(UNIX_EPOCH).unwrap();
-}
-
-fn is_unchanged_since_failed_sync(metadata: &Metadata) -> bool {
-    !metadata.is_dir() && metadata.modified().unwrap() == UNIX_EPOCH
 }
 
 fn id_of(metadata: &Metadata) -> InodeId {

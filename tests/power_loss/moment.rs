@@ -32,8 +32,8 @@ pub enum Inode {
 impl Inode {
     pub fn sync(&mut self) {
         match self {
-            Inode::File(bytes) => bytes.durable = bytes.cached.clone(),
-            Inode::Directory(names) => names.durable = names.cached.clone(),
+            Inode::File(versions) => versions.durable = versions.cached.clone(),
+            Inode::Directory(versions) => versions.durable = versions.cached.clone(),
         }
     }
 }
@@ -53,20 +53,20 @@ impl Moment {
 
     fn images(&self, id: InodeId) -> BTreeSet<Image> {
         match &self.inodes[&id] {
-            Inode::File(bytes) => file_images(&bytes.durable, &bytes.cached),
-            Inode::Directory(names) => self.directory_images(names),
+            Inode::File(versions) => file_images(&versions.durable, &versions.cached),
+            Inode::Directory(versions) => self.directory_images(versions),
         }
     }
 
     /// Returns every combination of one outcome per name.
-    fn directory_images(&self, names: &Versions<Names>) -> BTreeSet<Image> {
-        let all_names: BTreeSet<&String> = names.durable.keys().chain(names.cached.keys()).collect();
+    fn directory_images(&self, versions: &Versions<Names>) -> BTreeSet<Image> {
+        let all_names: BTreeSet<&String> = versions.durable.keys().chain(versions.cached.keys()).collect();
 
         // `directories` holds every combination for the names so far. Each name multiplies them by its outcomes.
         let mut directories = vec![BTreeMap::new()];
         for name in all_names {
             let mut extended = Vec::new();
-            for outcome in self.outcomes_of_name(name, names) {
+            for outcome in self.outcomes_of_name(name, versions) {
                 for mut directory in directories.iter().cloned() {
                     if let Some(image) = &outcome {
                         directory.insert(name.clone(), image.clone());
@@ -80,9 +80,9 @@ impl Moment {
     }
 
     /// Returns what `name` can refer to after a power loss. `None` means that the name is missing.
-    fn outcomes_of_name(&self, name: &str, names: &Versions<Names>) -> Vec<Option<Image>> {
+    fn outcomes_of_name(&self, name: &str, versions: &Versions<Names>) -> Vec<Option<Image>> {
         // The two differ if the name was created, deleted, or replaced by a rename. Otherwise the set has one element.
-        let inode_ids = BTreeSet::from([names.durable.get(name), names.cached.get(name)]);
+        let inode_ids = BTreeSet::from([versions.durable.get(name), versions.cached.get(name)]);
 
         let mut outcomes = Vec::new();
         for inode_id in inode_ids {

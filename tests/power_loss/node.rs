@@ -4,9 +4,6 @@
 //! The real code keeps the log in a [`Wal`] (write-ahead log). To judge what survives of it, a [`Node`] also keeps the
 //! *expected* state in memory. Each operation first updates that state, and then calls the real code. A crash during
 //! the call may recover the previous state or the expected one. A crash after the call must recover the expected one.
-//!
-//! A snapshot takes three steps: *rotate* (continue the log in a new file), write the snapshot to a temporary file, and
-//! *publish* it (rename it, and delete the files that it replaces).
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -104,7 +101,7 @@ impl Node {
         self.run_and_record(|| wal.append(records))
     }
 
-    /// Appends one entry. If there is no term yet, it writes a vote for node 1 in term 1 instead.
+    /// Appends one entry. A node in term 0 writes a vote for node 1 in term 1 instead.
     pub fn append_next(&mut self, wal: &mut Wal) -> Result<(), DiskError> {
         let state = self.expected_state();
         let term = state.current_term;
@@ -112,8 +109,10 @@ impl Node {
         self.append(wal, &[record])
     }
 
-    /// Takes a snapshot through `index`. Appends an entry after the first step, because a real node keeps working
-    /// while it writes a snapshot.
+    /// Takes a snapshot through `index`, in three steps: *rotate* (continue the log in a new file), write the snapshot
+    /// to a temporary file, and *publish* that file (rename it, and delete the files that it replaces).
+    ///
+    /// Appends an entry after the first step, because a real node keeps working while it writes a snapshot.
     pub fn take_snapshot(&mut self, wal: &mut Wal, index: u64) -> Result<(), DiskError> {
         let job = self.rotate(wal, index)?;
         self.append_next(wal)?;
