@@ -47,13 +47,16 @@ impl Interpreter {
     fn open_session(&mut self, words: &[&str]) -> Result<(), String> {
         let [name, node] = words else { return Err("expected: A 1".to_string()) };
         let nonce = u64::from_str_radix(name, 16).map_err(|_| "a session name must be a letter from A to F")?;
-        let client = self.new_client_id(self.members().node(node)?, nonce);
+        let id = self.members().node(node)?;
+        let client = self.new_client_id(id, nonce);
 
         self.output.push(format!("{name} is {client}"));
         self.sessions.insert(name.to_string(), client);
         Ok(())
     }
 
+    /// Returns the id of a new session at the node.
+    ///
     /// `born` is a log index from before the session's first request. The state machine evicts old sessions, and uses
     /// this index to tell a new session from an evicted one.
     fn new_client_id(&mut self, id: NodeId, nonce: u64) -> ClientId {
@@ -133,7 +136,8 @@ impl Interpreter {
             };
             requests.push((label, append_command(session, &text)));
         }
-        self.propose(self.members().node(node)?, requests)
+        let id = self.members().node(node)?;
+        self.propose(id, requests)
     }
 
     /// Handles `crowd 1 1024`, in which 1024 clients each open a session and append one string at node_1.

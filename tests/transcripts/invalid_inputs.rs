@@ -1,6 +1,5 @@
 //! Tests the inputs that a transcript cannot inject, because the decoder or the handshake rejects them first. A program
-//! that uses the library with its own transport can still pass them to `Raft::step`. The *handshake* (`Hello`) is the
-//! first line on a connection, in which a node identifies itself and its cluster.
+//! that uses the library with its own transport can still pass them to `Raft::step`.
 //!
 //! A transcript is a test script for a simulated cluster. These tests use its commands (`mod.rs`) for their setup.
 
@@ -12,8 +11,8 @@ use crate::types::{Command, Entry, EntryId, Hello, NodeId, SnapshotMeta};
 /// Runs the setup commands, and then passes an input from `sender` to node_2. Returns node_2's log lines. Panics if
 /// node_2 sends a message, or changes its term, its leader or its log.
 ///
-/// `make_input` receives the sender's handshake.
-fn assert_ignored(setup: &[&str], sender: u64, make_input: impl FnOnce(Hello) -> Input) -> Vec<String> {
+/// `make_input` receives the sender's *handshake*: the first line on a connection, with its id and its cluster's.
+fn assert_ignored(setup: &[&str], sender: NodeId, make_input: impl FnOnce(Hello) -> Input) -> Vec<String> {
     let mut interpreter = Interpreter::default();
     for command in setup {
         interpreter.run(command).unwrap();
@@ -21,8 +20,8 @@ fn assert_ignored(setup: &[&str], sender: u64, make_input: impl FnOnce(Hello) ->
     let status = interpreter.run("status 2").unwrap();
 
     // Only nodes 1 to 3 exist. Another sender borrows the handshake of one of them, so that only its id is wrong.
-    let member = NodeId(sender.clamp(1, 3));
-    let input = make_input(Hello { node: NodeId(sender), ..interpreter.cluster.hello(member) });
+    let member = NodeId(sender.0.clamp(1, 3));
+    let input = make_input(Hello { node: sender, ..interpreter.cluster.hello(member) });
     interpreter.run_and_show(|cluster| cluster.handle_inputs(NodeId(2), vec![input])).unwrap();
     let lines = std::mem::take(&mut interpreter.output);
 
@@ -37,7 +36,7 @@ fn message_from_a_node_that_is_not_a_peer_is_ignored() {
     for sender in [0, 2, 4] {
         let message = Message { term: 1, body: Body::RequestVote { last: EntryId::ZERO, voter: None } };
         assert_eq!(
-            assert_ignored(&["cluster 3"], sender, |from| Input::Message { from, message }),
+            assert_ignored(&["cluster 3"], NodeId(sender), |from| Input::Message { from, message }),
             [format!(
                 "node_2 t0 FOLLOWER ERROR message from node_{sender}, which is not a peer in this cluster; ignored"
             )]
@@ -56,7 +55,7 @@ fn partial_message_from_a_node_that_cannot_be_the_leader_is_ignored() {
         (has_forgotten_leader, 4), // not a member
     ];
     for (setup, sender) in cases {
-        let lines = assert_ignored(setup, sender, |from| Input::Arriving { from, term: 1 });
+        let lines = assert_ignored(setup, NodeId(sender), |from| Input::Arriving { from, term: 1 });
         assert_eq!(lines, Vec::<String>::new(), "node_{sender}");
     }
 }
@@ -73,8 +72,9 @@ fn entries_that_cannot_follow_the_log_are_ignored() {
         let entries = vec![Entry { id, command: Command::Noop }];
         let body = Body::AppendEntries { prev, commit: 2, heartbeat: false, round: 0, entries, sum: None };
         let message = Message { term: 2, body };
+        let setup = ["cluster 3", "elect 3", "elect 1"];
         assert_eq!(
-            assert_ignored(&["cluster 3", "elect 3", "elect 1"], 1, |from| Input::Message { from, message }),
+            assert_ignored(&setup, NodeId(1), |from| Input::Message { from, message }),
             [format!("node_2 t2 FOLLOWER ERROR append-entries from node_1: entry {id} after 2@2 in t2; ignored")]
         );
     }
@@ -91,7 +91,7 @@ fn impossible_snapshot_chunk_is_ignored() {
         let last = meta.last;
         let error = format!("install-snapshot from node_1: invalid chunk for the snapshot through {last}; ignored");
         assert_eq!(
-            assert_ignored(&["cluster 3", "elect 1"], 1, |from| Input::Message { from, message }),
+            assert_ignored(&["cluster 3", "elect 1"], NodeId(1), |from| Input::Message { from, message }),
             [format!("node_2 t1 FOLLOWER ERROR {error}")]
         );
     }

@@ -2,7 +2,7 @@
 //! `tests/transcripts/mod.rs` describes each command.
 //!
 //! A *link* such as `1->2` carries messages in one direction. A message stays *in flight* on its link until a command
-//! delivers or removes it. `Members::some_links` parses the one or more links after a command, such as `1->2 *->3`.
+//! delivers or removes it.
 
 use super::commands::Interpreter;
 use crate::play::Direction;
@@ -14,6 +14,7 @@ use crate::wire::peer;
 impl Interpreter {
     /// Runs a command that acts on messages or links. Returns `Ok(false)` for any other command.
     pub fn execute_link_command(&mut self, command: &str, words: &[&str]) -> Result<bool, String> {
+        // `members.some_links` parses one or more links, such as `1->2 *->3`.
         let members = self.members();
         match (command, words) {
             ("deliver", []) => self.deliver_all()?,
@@ -63,8 +64,8 @@ impl Interpreter {
         Ok(true)
     }
 
-    /// Delivers the messages in order, until only those on links marked with `slow` are left. That includes the
-    /// messages that the nodes send meanwhile.
+    /// Delivers all messages in order, including those that the nodes send meanwhile. Skips the links that are marked
+    /// with `slow`.
     pub fn deliver_all(&mut self) -> Result<(), String> {
         for _ in 0..MAX_EVENTS_PER_COMMAND {
             let position = self.cluster.in_flight.iter().position(|envelope| !self.slow_links.contains(&envelope.link));

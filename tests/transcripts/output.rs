@@ -1,8 +1,5 @@
 //! Formats the output of transcript commands: log lines, replies to clients, and the state of the nodes. A transcript
 //! is a test script for a simulated cluster.
-//!
-//! A node *waits for its disk* if the transcript has blocked its writes with `hold-disk`, and one is pending. The node
-//! queues its inputs until that write is synced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +47,8 @@ impl Interpreter {
         Ok(())
     }
 
-    /// Returns each node that waits for its disk, with the number of its queued inputs.
+    /// Returns each node that waits for its disk, with the number of its queued inputs. After `hold-disk`, a node waits
+    /// at its next write, and queues its inputs until the transcript syncs that write.
     fn queue_lengths_of_waiting_nodes(&self) -> BTreeMap<NodeId, usize> {
         let nodes = self.cluster.nodes.iter().filter(|(_, node)| node.pending_sync.is_some());
         nodes.map(|(id, node)| (*id, node.inbox.len())).collect()

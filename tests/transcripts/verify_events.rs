@@ -1,21 +1,23 @@
-//! Runs `client verify` on the events of a simulated cluster. That command checks Raft's safety properties from the
-//! text that real nodes print. An [`Event`] is one such line in structured form, so the events must first be turned
-//! into realistic output.
+//! Runs the checks of `client verify` on the events of a simulated cluster. That command checks Raft's safety
+//! properties from the text that real nodes print. An [`Event`] is one such line in structured form, so the events must
+//! first be turned into realistic output.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use crate::event::mark::Marker;
-use crate::event::{Event, EventKind, PeerState};
+use crate::event::{Event, EventKind, PeerState, Reason};
 use crate::types::{DiskId, NodeId};
 use crate::verify::logs::{LogReader, Verdict, check_properties};
 use crate::verify::property::Property;
 
+/// Returns the safety properties that `client verify` would report as violated.
 pub fn violated_properties(events: &[Event]) -> Vec<Property> {
     let text = format_log_output(&with_peer_lines(events));
 
     let mut reader = LogReader::new();
-    reader.read("story.log", text.as_bytes()).unwrap();
+    let name_in_reports = "story.log";
+    reader.read(name_in_reports, text.as_bytes()).unwrap();
     let logs = reader.finish();
     // A *hole* is a place where lines are missing or damaged.
     assert!(logs.holes.is_empty(), "{:?}", logs.holes);
@@ -37,22 +39,26 @@ fn with_peer_lines(events: &[Event]) -> Vec<Event> {
         all_events.push(event.clone());
         last_events.insert(node, event);
 
-        if let EventKind::Start { disk: Some(disk), .. } = event.fact {
-            disks.insert(node, disk);
-            for &peer in last_events.keys().filter(|&&peer| peer != node) {
-                // The started node logs its connection to the peer, and the peer logs the opposite one.
-                all_events.push(connected_event(last_events[&node], peer, disks[&peer]));
-                all_events.push(connected_event(last_events[&peer], node, disks[&node]));
+        let EventKind::Start { disk: Some(disk), .. } = event.fact else {
+            assert!(disks.contains_key(&node), "a node's first line must be a START line with a disk: {event}");
+            continue;
+        };
+        disks.insert(node, disk);
+
+        for (&peer, &last_event_of_peer) in &last_events {
+            if peer != node {
+                let node_connects = connected_event(event, peer, disks[&peer]);
+                let peer_connects = connected_event(last_event_of_peer, node, disk);
+                all_events.extend([node_connects, peer_connects]);
             }
         }
-        assert!(disks.contains_key(&node), "a node's first line must be a START line with a disk: {event}");
     }
     all_events
 }
 
 /// Returns a PEER line with the same time, node, term and role as `last_event`.
 fn connected_event(last_event: &Event, peer: NodeId, peer_disk: DiskId) -> Event {
-    let why = "simulated".to_owned().into();
+    let why = Reason::from("simulated".to_owned());
     let fact = EventKind::Peer { peer, state: PeerState::Connected, why, disk: Some(peer_disk) };
     Event { fact, ..last_event.clone() }
 }
@@ -69,8 +75,9 @@ fn format_log_output(events: &[Event]) -> String {
             *marker = Marker::default();
         }
 
-        let mark = marker.next(&event.to_string());
-        let _ = writeln!(text, "{event} {mark}");
+        let line = event.to_string();
+        let mark = marker.next(&line);
+        let _ = writeln!(text, "{line} {mark}");
     }
     text
 }
