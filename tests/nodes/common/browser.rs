@@ -2,8 +2,7 @@
 //! process and session. To use another browser binary, such as `chromium-headless-shell`, set the environment variable
 //! `CHROMIUM` to its path.
 //!
-//! WebDriver controls a browser through HTTP requests with JSON bodies, which chromedriver serves. For features that
-//! WebDriver lacks, chromedriver forwards commands of the Chrome DevTools Protocol.
+//! WebDriver controls a browser through HTTP requests with JSON bodies, which chromedriver serves.
 
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader, Write};
@@ -111,7 +110,7 @@ impl Browser {
         String::from_utf8(response).map_err(io::Error::other)
     }
 
-    /// Runs a command of the Chrome DevTools Protocol. `parameters` is a JSON object.
+    /// Runs a command of the Chrome DevTools Protocol, for a feature that WebDriver lacks. `parameters` is JSON.
     fn devtools(&self, command: &str, parameters: &str) -> Json {
         self.session_request("POST", "/goog/cdp/execute", &format!(r#"{{"cmd":"{command}","params":{parameters}}}"#))
     }

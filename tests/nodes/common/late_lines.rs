@@ -57,17 +57,16 @@ impl TestCluster {
         for node in self.running_nodes() {
             let newest_line =
                 self.wait_until(&format!("node {node} sends its recent lines"), || self.newest_line(node));
-            self.wait_until(&format!("the line {newest_line:?}"), || {
-                let printed_lines = lock_lines(&self.nodes[node - 1].stdout_lines);
-                printed_lines.contains(&newest_line).then_some(())
+            self.wait_until_true(&format!("the line {newest_line:?}"), || {
+                lock_lines(&self.nodes[node - 1].stdout_lines).contains(&newest_line)
             });
         }
     }
 
     /// Asks the node for the last line that it has logged. It may not have printed that line yet.
     fn newest_line(&self, node: usize) -> Option<String> {
-        // This request only serves to wait. The raft loop answers it between two steps, so it has then logged the lines
-        // of all earlier steps.
+        // Wait for the node's Raft loop, and discard the reply. The loop answers `status` between two steps, so by then
+        // the lines of all earlier steps are logged.
         self.status(node)?;
 
         // `watch` requests the log lines. The option `past` includes the recent ones, and `marks` adds their marks.

@@ -5,8 +5,6 @@
 //! - `requests` sends requests to the nodes, and waits for states such as an elected leader.
 //! - `output` returns what the nodes have printed, `late_lines` waits for it, and `checker` checks it.
 //! - `unix` pauses and resumes the nodes.
-//!
-//! A *fault* is a failure that a test asks a node to simulate, such as an election timeout or a crash.
 
 pub mod browser;
 pub mod checker;
@@ -170,6 +168,7 @@ impl TestCluster {
             (connected_peer_count + 1 == running.len()).then_some(())
         });
 
+        // A *fault* is a failure that a test asks a node to simulate, such as an election timeout.
         let last_faults_setting = self.settings.iter().rfind(|(name, _)| name == "FAULTS");
         let faults_enabled = last_faults_setting.is_some_and(|(_, value)| value == "on");
         if faults_enabled && self.leader().is_none() {
@@ -242,7 +241,7 @@ impl TestCluster {
             let _ = process.child.wait();
 
             // On Windows, a node that restarts itself after a simulated crash is a new process, and no longer `child`.
-            // It has the same stdin, so closing that makes it exit too.
+            // The new process has the same stdin, and exits when that pipe closes.
             drop(process.stdin);
             for reader in process.output_readers {
                 let _ = reader.join();
@@ -308,6 +307,12 @@ impl TestCluster {
             message += &format!("\nstatus of node {node}: {:?}", self.request(node, "status"));
         }
         self.fail(&message)
+    }
+
+    /// Like [`TestCluster::wait_until`], for a condition without a value.
+    #[track_caller]
+    fn wait_until_true(&self, description: &str, condition: impl Fn() -> bool) {
+        self.wait_until(description, || condition().then_some(()));
     }
 
     /// Fails the test with `message` and the recent output of all nodes.

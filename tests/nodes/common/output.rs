@@ -1,15 +1,16 @@
 //! Gives a test the output of a cluster's nodes.
 //!
-//! *Log lines* are a node's standard output, and not the entries of Raft's replicated log. A *mark* is the line number
-//! and checksum at the end of a log line.
+//! *Log lines* are a node's standard output, and not the entries of Raft's replicated log.
 
 use raft_lab::event::mark::Mark;
 
 use super::{TestCluster, lock_lines};
 
 impl TestCluster {
-    /// Returns the node's log lines without their marks. Includes the lines from before any restart, but may lack the
-    /// newest ones, which are still on their way. [`TestCluster::flush_log_lines`] waits for those.
+    /// Returns the node's log lines, each without its *mark*: the line number and checksum at its end.
+    ///
+    /// Includes the lines from before any restart, but may lack the newest ones, which are still on their way.
+    /// [`TestCluster::flush_log_lines`] waits for those.
     pub fn log_lines(&self, node: usize) -> Vec<String> {
         lock_lines(&self.nodes[node - 1].stdout_lines).iter().map(|line| Mark::strip(line).to_owned()).collect()
     }
@@ -39,8 +40,8 @@ impl TestCluster {
     /// to a request before it prints the corresponding line.
     #[track_caller]
     pub fn wait_for_log_lines(&self, node: usize, part: &str, count: usize) {
-        self.wait_until(&format!("{count} lines of node_{node} with {part:?}"), || {
-            (self.log_lines_with(node, part).len() >= count).then_some(())
+        self.wait_until_true(&format!("{count} lines of node_{node} with {part:?}"), || {
+            self.log_lines_with(node, part).len() >= count
         });
     }
 

@@ -2,9 +2,6 @@
 //!
 //! The environment variable `PROGRAMS` names a directory with other binaries to test. `.ci/run` uses it to test the
 //! binaries of the Docker image.
-//!
-//! To start a program without the caller's settings, use [`clean_command`]. `Command::env_clear` alone would also
-//! remove the variables that the OS needs.
 
 use std::env::{self, consts::EXE_SUFFIX};
 use std::ffi::OsStr;
@@ -42,7 +39,7 @@ pub fn unescape_paths(text: &str) -> String {
     if cfg!(windows) { text.replace(r"\\", r"\") } else { text.to_owned() }
 }
 
-/// Returns a command that inherits only the variables that the OS needs.
+/// Returns a command without the caller's settings. It inherits only the [`SYSTEM_VARIABLES`], which the OS needs.
 pub fn clean_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     command.env_clear();
@@ -73,8 +70,10 @@ pub fn copy_program(name: &str, destination: &Path) {
     assert!(is_copied, "cannot copy {name} to {}", destination.display());
 }
 
-/// Returns a copy of `command` that runs `program` instead, such as a shell. The copy keeps the environment. Its
-/// arguments are `leading_arguments`, followed by the original arguments. Its three standard streams are pipes.
+/// Returns a copy of `command` that runs `program` instead. With `env` and the leading arguments `A=1 ./copy`, the
+/// command `node 1` becomes `env A=1 ./copy 1`.
+///
+/// The copy is a [`clean_command`] with the variables that `command` sets explicitly. Its standard streams are pipes.
 pub fn replace_program(program: &str, leading_arguments: &[&str], command: &Command) -> Command {
     let mut replaced = clean_command(program);
     for (name, value) in command.get_envs() {

@@ -1,7 +1,6 @@
 //! Sends requests to a cluster's nodes, and waits until the replies show a state such as an elected leader.
 //!
-//! A request is one line of text, such as `status`. A *fault* is a failure that a node simulates on request. A write
-//! carries a *session* id and a sequence number, so that the cluster applies it only once, even if it is retried.
+//! A request is one line of text, such as `status`.
 
 use std::io::{self, Read};
 use std::net::Shutdown;
@@ -33,8 +32,9 @@ impl TestCluster {
         Ok(reply.lines().map(str::to_string).collect())
     }
 
-    /// Injects a fault and returns the reply line. Unlike [`TestCluster::request`], does not wait for the node to close
-    /// the connection, because the fault may pause the node.
+    /// Asks the node to simulate a *fault*, such as a crash, and returns the reply line. Unlike
+    /// [`TestCluster::request`], does not wait for the node to close the connection, because the fault may pause the
+    /// node.
     pub fn inject_fault(&self, node: usize, fault: &str) -> io::Result<String> {
         let mut connection = self.connect(node)?;
         connection.send(&format!("fault {fault}"))?;
@@ -89,8 +89,8 @@ impl TestCluster {
     /// must ignore it. To notice that, the cluster records the id of each node's disk, after which the node is
     /// *trusted*. Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
     pub fn wait_until_all_nodes_trusted(&self) {
-        self.wait_until("every node is up and trusted", || {
-            (1..=self.size()).all(|node| self.reports_all_up_and_trusted(node)).then_some(())
+        self.wait_until_true("every node is up and trusted", || {
+            (1..=self.size()).all(|node| self.reports_all_up_and_trusted(node))
         });
     }
 
@@ -111,7 +111,7 @@ impl TestCluster {
                 may_have_succeeded = true;
             }
 
-            // If it was, the node is trusted again, and a retry gets `not-refused`: there is nothing to readmit.
+            // After a committed request, the node is trusted again, so a retry gets `not-refused`: nothing to readmit.
             let has_succeeded_earlier = may_have_succeeded && reply.starts_with("error not-refused ");
             (reply.starts_with("ok ") || has_succeeded_earlier).then_some(())
         });
@@ -119,6 +119,7 @@ impl TestCluster {
 
     /// Appends a string exactly once, retrying as needed, and returns the id of its entry.
     pub fn append(&self, text: &str) -> EntryId {
+        // The cluster recognizes a retry by its *session* id and its sequence number.
         let session = self.wait_until("a session is opened", || {
             self.running_nodes().into_iter().find_map(|node| self.try_open_session(node))
         });

@@ -1,4 +1,4 @@
-//! Helpers that pause, resume and signal processes. They are available only on Unix.
+//! Helpers that need Unix. They pause, resume and signal processes, and run a command as another user.
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -48,7 +48,7 @@ impl TestCluster {
         self.signal_nodes("STOP", &[node]);
         // Wait for the signal to take effect. On a busy machine, the node may keep replying for about 20 ms after the
         // signal was sent.
-        self.wait_until("the node's process has stopped", || is_stopped(self.pid(node)).then_some(()));
+        self.wait_until_true("the node's process has stopped", || is_stopped(self.pid(node)));
     }
 
     /// Resumes the given nodes at the same time.
@@ -56,12 +56,14 @@ impl TestCluster {
         self.signal_nodes("CONT", nodes);
     }
 
-    /// Sends `STOP` or `CONT`, and records whether the nodes are now paused.
+    /// Sends `STOP` or `CONT`, and records for [`TestCluster::is_running`] whether the nodes are now paused.
     fn signal_nodes(&self, signal: &str, nodes: &[usize]) {
         let pids: Vec<u32> = nodes.iter().map(|node| self.pid(*node)).collect();
         send_signal(signal, &pids);
+
+        let is_paused = signal == "STOP";
         for node in nodes {
-            self.nodes[node - 1].paused.store(signal == "STOP", Ordering::Relaxed);
+            self.nodes[node - 1].paused.store(is_paused, Ordering::Relaxed);
         }
     }
 }
@@ -72,7 +74,7 @@ pub fn unprivileged_user() -> Option<u32> {
     // The id needs no account on this machine.
     const UID: u32 = 61_234;
 
-    // Only root can start a program as another user.
+    // Try to run the program `true` as that user. Only root can start a program as another user.
     let is_root = Command::new("true").uid(UID).status().is_ok();
     is_root.then_some(UID)
 }
