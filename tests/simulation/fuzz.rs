@@ -4,9 +4,7 @@
 //! Meanwhile node_1 restarts, takes snapshots and receives snapshots. The tests call `Raft` directly, through a
 //! [`TestNode`], without a simulated cluster.
 //!
-//! The first test is the fuzzer. The others use the same [`TestNode`] for specific edge cases. A *token* identifies a
-//! client's request. A log's *base* is the last entry that a snapshot has replaced. `Matched` is a successful reply to
-//! AppendEntries.
+//! The first test is the fuzzer. The others use the same [`TestNode`] for specific edge cases.
 
 mod random_inputs;
 mod test_node;
@@ -21,8 +19,8 @@ use crate::test_util::case_count;
 use crate::text::random::Random;
 use crate::types::message::{Body, Message};
 use crate::types::{
-    ClusterId, Command, Disk, DiskId, EntryId, Hello, KeyWrite, MAX_NUMBER, MAX_VALUES, NodeId, Role, SnapshotMeta,
-    WriteKind,
+    ClusterId, Command, Disk, DiskId, EntryId, Hello, Index, KeyWrite, MAX_NUMBER, MAX_VALUES, NodeId, Role,
+    SnapshotMeta, WriteKind,
 };
 
 const NODE_2: NodeId = NodeId(2);
@@ -62,13 +60,18 @@ fn fuzz_one_node(seed: u64, coverage: &mut Coverage) {
 
     for step_number in 0..200 {
         node.now += rng.duration(Duration::ZERO, Duration::from_secs(1));
+
+        // The log's *base* is the last entry that a snapshot has replaced, so each new snapshot raises it.
         let old_base = node.raft.log().base();
+
+        // Of 60 steps, 1 restarts the node, 2 only take a snapshot, 3 start to delay syncs, and 12 finish them.
         match rng.below(60) {
             0 => node.restart(),
             1 | 2 => {
                 node.take_snapshot(&mut rng);
-                coverage.snapshots_taken += u64::from(node.raft.log().base() > old_base);
-                // Skip the rest, which would count the new base as an installed snapshot.
+                if node.raft.log().base() > old_base {
+                    coverage.snapshots_taken += 1;
+                }
                 continue;
             }
             3..6 => node.delay_syncs(),
@@ -76,7 +79,7 @@ fn fuzz_one_node(seed: u64, coverage: &mut Coverage) {
             _ => {}
         }
 
-        // Deliver one to three inputs.
+        // Deliver one to three inputs. If an input is a client's request, its token identifies it.
         let input_count = 1 + rng.below(3);
         let mut inputs = Vec::new();
         for n in 0..input_count {
@@ -85,24 +88,28 @@ fn fuzz_one_node(seed: u64, coverage: &mut Coverage) {
         }
         node.step(&mut rng, inputs);
 
-        coverage.steps_as_leader += u64::from(node.raft.role() == Role::Leader);
-        coverage.snapshots_installed += u64::from(node.raft.log().base() > old_base);
+        if node.raft.role() == Role::Leader {
+            coverage.steps_as_leader += 1;
+        }
+        if node.raft.log().base() > old_base {
+            coverage.snapshots_installed += 1;
+        }
     }
 }
 
 /// No index may exceed `MAX_NUMBER`. A snapshot lets a log skip indexes, so a single message could use them all up. A
-/// node therefore rejects a snapshot that ends beyond half of `MAX_NUMBER`.
+/// node therefore rejects a snapshot that ends beyond half of `MAX_NUMBER`, which leaves the other half for entries.
 #[test]
 fn snapshot_is_rejected_if_it_leaves_too_few_indexes() {
     for (index, is_accepted) in [(MAX_NUMBER / 2, true), (MAX_NUMBER / 2 + 1, false), (MAX_NUMBER, false)] {
         // The limit must not rise with the node's own index, or a series of snapshots could still exhaust the indexes.
         for own_index in [1, MAX_NUMBER / 2 - 1] {
-            let meta = SnapshotMeta { last: EntryId::new(index, 1), sum: ANY_CHECKSUM, bytes: 10, crc: ANY_CHECKSUM };
+            // The first chunk has the snapshot's last index in `meta`. Its data does not matter.
+            let meta = made_up_snapshot(index);
             let chunk = message_from_node_2(Body::InstallSnapshot { meta, offset: 0, data: "語".into() });
             let mut node = TestNode::with_snapshot(own_index);
 
-            let (_early_messages, unsynced) = node.raft.step(node.now, vec![chunk]).split_at_sync();
-            let is_stored = unsynced.after_sync().any(|effect| matches!(effect, Effect::StoreChunk(_)));
+            let is_stored = node.effects_of(chunk).iter().any(|effect| matches!(effect, Effect::StoreChunk(_)));
             assert_eq!(is_stored, is_accepted, "a snapshot through {index}, at a node with {own_index} entries");
         }
     }
@@ -115,24 +122,26 @@ fn node_with_a_huge_stored_snapshot_leads_only_if_an_index_is_left() {
     for (index, role) in [(MAX_NUMBER - 10, Role::Leader), (MAX_NUMBER, Role::Follower)] {
         let mut node = TestNode::with_snapshot(index);
         let mut rng = Random::from_seed(0);
-        node.step(&mut rng, vec![Input::ElectionTimeout]);
-        let message = Message { term: 2, body: Body::RequestVoteReply { granted: true } };
-        node.step(&mut rng, vec![Input::Message { from: hello(NODE_2, DiskId(2)), message }]);
+        let next_term = 2;
+        node.time_out_and_get_vote(&mut rng, next_term);
         assert_eq!(node.raft.role(), role);
     }
 }
 
 /// A leader keeps at most 64 MiB of uncommitted entries, measured by memory use rather than by text length. Each write
-/// here has only empty strings but uses 48 KiB, so the leader must refuse about a third of the 2,000 writes.
+/// here has 1,024 empty strings, and each string counts as 64 bytes (`VALUE_BYTES`). That is 64 KiB per write, so only
+/// about half of the 2,000 writes fit.
 #[test]
 fn leader_without_majority_limits_uncommitted_memory() {
     let mut rng = Random::from_seed(0);
     let mut node = TestNode::new_leader(&mut rng);
+
+    // `plain` would select the first release's way of quoting strings.
     let write = KeyWrite { kind: WriteKind::Put, key: "a".into(), values: vec!["".into(); MAX_VALUES], plain: false };
     let command = Command::Write { session: None, write: write.into() };
     let puts = (1..=2_000).map(|token| Input::Propose { token, command: command.clone() }).collect();
 
-    let refusals = node.step(&mut rng, puts);
+    let refusals: Vec<Refusal> = node.step(&mut rng, puts);
     assert!(
         refusals.len() > 600 && refusals.iter().all(|refusal| *refusal == Refusal::Busy),
         "expected more than 600 refusals, all of them `Busy`; got {} refusals",
@@ -147,17 +156,20 @@ fn leader_counts_its_own_copy_only_once_it_is_durable() {
     let mut rng = Random::from_seed(0);
     let mut node = TestNode::new_leader(&mut rng);
     let durable_index = node.raft.log().last().index;
-    node.step(&mut rng, vec![message_from_node_2(Body::Matched { index: durable_index, round: 0 })]);
+
+    // Node 2 acknowledges the leader's first entry, which commits it.
+    node.step(&mut rng, vec![ack_from_node_2(durable_index)]);
 
     // Node 2 acknowledges two entries that the leader has not synced yet.
     node.delay_syncs();
     for token in [1, 2] {
         node.step(&mut rng, vec![Input::Propose { token, command: append_command() }]);
     }
-    node.step(&mut rng, vec![message_from_node_2(Body::Matched { index: durable_index + 2, round: 0 })]);
+    node.step(&mut rng, vec![ack_from_node_2(durable_index + 2)]);
 
+    // Each of the leader's two syncs now commits one entry.
     let mut commit_indexes = vec![node.raft.commit_index()];
-    for sync_completion in node.delayed_syncs.take().unwrap() {
+    for sync_completion in node.stop_delaying_syncs() {
         node.step(&mut rng, vec![sync_completion]);
         commit_indexes.push(node.raft.commit_index());
     }
@@ -166,11 +178,22 @@ fn leader_counts_its_own_copy_only_once_it_is_durable() {
 
 /// Returns the handshake that `node` sends if `disk` is the id of its data directory.
 fn hello(node: NodeId, disk: DiskId) -> Hello {
+    // `since` would name the entry that has readmitted the node after the loss of a disk.
     Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, since: EntryId::ZERO } }
 }
 
 fn message_from_node_2(body: Body) -> Input {
     Input::Message { from: hello(NODE_2, DiskId(2)), message: Message { term: 1, body } }
+}
+
+/// Returns a successful reply to AppendEntries. `round` matters only for reads.
+fn ack_from_node_2(index: Index) -> Input {
+    message_from_node_2(Body::Matched { index, round: 0 })
+}
+
+/// Describes a 10-byte snapshot that ends in term 1. `sum` is the checksum of the log, and `crc` that of the file.
+fn made_up_snapshot(last_index: Index) -> SnapshotMeta {
+    SnapshotMeta { last: EntryId::new(last_index, 1), sum: ANY_CHECKSUM, bytes: 10, crc: ANY_CHECKSUM }
 }
 
 fn append_command() -> Command {

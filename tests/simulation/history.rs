@@ -6,9 +6,9 @@
 //! - Each read returns the result of the writes before it.
 //! - If an operation returned before another was invoked, it comes first.
 //!
-//! The checker searches for such an order by backtracking (Wing & Gong 1993). Each step *places* one more operation at
-//! the end of the order. Visited states are remembered (Lowe 2017), but the search is still fast enough only for short
-//! histories. Operations are referred to by their index in the history.
+//! The checker searches for such an order by backtracking (Wing & Gong 1993; Lowe 2017). Each step *places* one more
+//! operation at the end of the order. The search is fast enough only for short histories. Operations are referred to by
+//! their index in the history.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -52,14 +52,15 @@ pub fn check(history: &[Operation]) -> Verdict {
         return Verdict::Undecided;
     }
 
+    // `search_order` and `seen_writes` only speed up the search.
     let mut search_order: Vec<usize> = (0..history.len()).collect();
     search_order.sort_by_key(|i| estimate_position(history, &history[*i]));
     let seen_writes = history.iter().map(|operation| writes_seen_by(history, operation)).collect();
     let mut search = Search { history, search_order, seen_writes, visited: HashSet::new() };
 
-    if search.can_linearize(OperationSet::default(), Value::Missing) {
+    if search.finds_order(OperationSet::default(), Value::Missing) {
         Verdict::Linearizable
-    } else if search.visited.len() > MAX_VISITED_STATES {
+    } else if search.has_reached_limit() {
         Verdict::Undecided
     } else {
         Verdict::NotLinearizable
@@ -89,8 +90,8 @@ impl OperationSet {
 enum Value {
     Missing,
     List(List),
-    /// A list that no unplaced read can return, even after more appends. An example is [a, b], if no unplaced read
-    /// starts with a, b. The contents of such lists no longer matter, so merging them reduces the number of states.
+    /// Stands for any list that no unplaced read can see, even after more appends. Treating all such lists as one value
+    /// reduces the number of states. For example, [a, b] is unobserved if no unplaced read starts with a, b.
     Unobserved,
 }
 
@@ -120,15 +121,16 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    /// Returns true if the order can be completed. `placed` is the set of the operations that are already in the
-    /// order, and `value` is the key's value after them. Also returns false if the search has reached its limit.
-    fn can_linearize(&mut self, mut placed: OperationSet, value: Value) -> bool {
+    /// Searches for a way to complete the order. `placed` is the set of the operations that are already in the order,
+    /// and `value` is the key's value after them. Finding none proves nothing if the search has reached its limit.
+    fn finds_order(&mut self, mut placed: OperationSet, value: Value) -> bool {
         // First place the reads that may come next and return `value`. This needs no backtracking: a read does not
         // change the value, and placing it can only allow more operations to come next.
         while let Some(i) = self.placeable(placed).find(|i| self.is_matching_read(*i, &value)) {
             placed = placed.with(i);
         }
 
+        // Two optimizations: detect a dead end early, and forget a list whose contents no longer matter.
         if self.unplaced(placed).any(|i| self.is_impossible_read(i, placed, &value)) {
             return false;
         }
@@ -139,15 +141,24 @@ impl Search<'_> {
             return true;
         }
 
-        if self.visited.len() > MAX_VISITED_STATES {
+        if self.has_reached_limit() {
             return false;
         }
         let is_new_state = self.visited.insert((placed, value.clone()));
         if !is_new_state {
+            // The search has already failed from this state.
             return false;
         }
 
-        // Try each write that may come next.
+        self.finds_order_after_any_write(placed, &value)
+    }
+
+    fn has_reached_limit(&self) -> bool {
+        self.visited.len() > MAX_VISITED_STATES
+    }
+
+    /// Tries each write that may come next.
+    fn finds_order_after_any_write(&mut self, placed: OperationSet, value: &Value) -> bool {
         let next_operations: Vec<usize> = self.placeable(placed).collect();
         for i in next_operations {
             let next_value = match &self.history[i].action {
@@ -155,7 +166,7 @@ impl Search<'_> {
                 Action::Put(values) => Value::List(values.clone()),
                 Action::Append(values) => value.after_append(values),
             };
-            if self.can_linearize(placed.with(i), next_value) {
+            if self.finds_order(placed.with(i), next_value) {
                 return true;
             }
         }
@@ -175,9 +186,13 @@ impl Search<'_> {
         match &self.history[i].action {
             // No operation deletes the key, so it cannot become missing again.
             Action::Read(None) => *value != Value::Missing,
-            // Suppose that the read has returned [a, b], that a is placed, and that the list is now [a, c]. Appends
-            // cannot remove c. A put would remove a too, and no other write contains a, because strings are unique.
-            Action::Read(Some(result)) => self.seen_writes[i].overlaps(placed) && !value.is_prefix_of(result),
+            Action::Read(Some(result)) => {
+                // A put would remove the strings of the placed writes for good, because strings are unique. So if the
+                // read has seen such a string, only appends can lead to its result.
+                let has_seen_placed_write = self.seen_writes[i].overlaps(placed);
+                let can_grow_into_result = value.is_prefix_of(result);
+                has_seen_placed_write && !can_grow_into_result
+            }
             Action::Put(_) | Action::Append(_) => false,
         }
     }
@@ -199,10 +214,13 @@ impl Search<'_> {
     }
 
     /// Returns the operations that may be placed next. An operation qualifies if no unplaced operation returned before
-    /// it was invoked.
+    /// it was invoked, or at the same time.
     fn placeable(&self, placed: OperationSet) -> impl Iterator<Item = usize> {
         let first_return = self.unplaced(placed).filter_map(|i| self.history[i].returned_at).min();
-        self.unplaced(placed).filter(move |i| first_return.is_none_or(|first| self.history[*i].invoked_at < first))
+        self.unplaced(placed).filter(move |&i| match first_return {
+            Some(returned_at) => self.history[i].invoked_at < returned_at,
+            None => true,
+        })
     }
 
     /// Returns the operations that are not in `placed`, in search order.
@@ -211,13 +229,13 @@ impl Search<'_> {
     }
 }
 
-/// Returns the writes that have a string in the result of `read`.
-fn writes_seen_by(history: &[Operation], read: &Operation) -> OperationSet {
+/// Returns the writes that have a string in the result of `operation`. The set is empty unless `operation` is a read.
+fn writes_seen_by(history: &[Operation], operation: &Operation) -> OperationSet {
     let mut seen = OperationSet::default();
-    let Action::Read(Some(list)) = &read.action else { return seen };
+    let Action::Read(Some(list)) = &operation.action else { return seen };
 
-    for (i, operation) in history.iter().enumerate() {
-        if let Action::Put(values) | Action::Append(values) = &operation.action
+    for (i, other) in history.iter().enumerate() {
+        if let Action::Put(values) | Action::Append(values) = &other.action
             && values.iter().any(|text| list.contains(text))
         {
             seen = seen.with(i);
@@ -237,10 +255,10 @@ fn estimate_position(history: &[Operation], operation: &Operation) -> (u64, usiz
     };
 
     let mut observations = Vec::new();
-    for read in history {
-        let Action::Read(Some(result)) = &read.action else { continue };
+    for other in history {
+        let Action::Read(Some(result)) = &other.action else { continue };
         if let Some(position) = result.iter().position(|text| Some(text) == written.first()) {
-            observations.push((reply_time(read), position));
+            observations.push((reply_time(other), position));
         }
     }
     observations.into_iter().min().unwrap_or((reply_time(operation), 0))
@@ -331,12 +349,14 @@ mod tests {
 
     #[test]
     fn search_reaches_verdict_for_many_concurrent_appends() {
+        // 14 appends have 87 billion orders, so the search reaches a verdict only with its optimizations.
         let appends: Vec<String> = (0..14).map(|n| format!("append {n}")).collect();
         let concurrent_appends: Vec<_> = appends.iter().map(|text| (1, 50, text.as_str())).collect();
 
         let mut history = concurrent_appends.clone();
         history.push((60, 61, "read 13 12 11 10 9 8 7 6 5 4 3 2 1 0"));
         assert_eq!(parse_and_check(&history), Verdict::Linearizable);
+        // All writes have returned, so a second read cannot see a different list.
         history.push((62, 63, "read 0"));
         assert_eq!(parse_and_check(&history), Verdict::NotLinearizable);
 
@@ -345,6 +365,7 @@ mod tests {
         history.push((1, 50, "put x"));
         history.push((60, 61, "read x"));
         assert_eq!(parse_and_check(&history), Verdict::Linearizable);
+        // The append of 7 had returned before the first read, so it cannot take effect after that read.
         history.push((62, 63, "read x 7"));
         assert_eq!(parse_and_check(&history), Verdict::NotLinearizable);
     }

@@ -1,20 +1,19 @@
 //! Runs one `Raft` without threads, files or a network, so that a test can feed it any input.
 //!
 //! `Raft::step` does no I/O. It returns *records* to write to disk, and *effects* to perform afterwards. [`TestNode`]
-//! applies the records to a disk in memory, and asserts that records and effects are valid. A *token* identifies a
-//! client's request. A log's *base* is the last entry that a snapshot has replaced.
+//! applies the records to a disk in memory, and asserts that records and effects are valid.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::random_inputs::random_store_result;
-use super::{ANY_CHECKSUM, message_from_node_2};
+use super::{NODE_2, hello, made_up_snapshot};
 use crate::raft::ready::{Committed, Effect, Input, Refusal};
 use crate::raft::rules::Paper;
 use crate::raft::{Config, Raft};
 use crate::text::random::Random;
-use crate::types::message::Body;
-use crate::types::{DiskId, EntryId, MAX_NUMBER, NodeId, Persistent, Record, Role, SnapshotMeta, Token};
+use crate::types::message::{Body, Message};
+use crate::types::{DiskId, MAX_NUMBER, NodeId, Persistent, Record, Role, SnapshotMeta, Term, Token};
 
 /// A node, with the persistent state and the snapshot that it would recover after a crash.
 pub struct TestNode {
@@ -23,10 +22,11 @@ pub struct TestNode {
     disk: Persistent,
     snapshot: Option<SnapshotMeta>,
     config: Config,
+    /// The clients' requests that the node has answered. A token identifies a request.
     completed_requests: BTreeSet<Token>,
     /// If `Some`, the `Input::Persisted` notifications wait here until `finish_syncs`. This imitates a separate disk
     /// thread.
-    pub delayed_syncs: Option<Vec<Input>>,
+    delayed_syncs: Option<Vec<Input>>,
 }
 
 pub fn default_config() -> Config {
@@ -59,19 +59,27 @@ impl TestNode {
 
     pub fn new_leader(rng: &mut Random) -> TestNode {
         let mut node = TestNode::new(default_config());
-        node.step(rng, vec![Input::ElectionTimeout]);
-        node.step(rng, vec![message_from_node_2(Body::RequestVoteReply { granted: true })]);
+        let first_term = 1;
+        node.time_out_and_get_vote(rng, first_term);
         assert_eq!(node.raft.role(), Role::Leader);
         node
+    }
+
+    /// Fires the election timer, and delivers the vote of node_2 in `term`. Assumes that pre-vote is off.
+    pub fn time_out_and_get_vote(&mut self, rng: &mut Random, term: Term) {
+        self.step(rng, vec![Input::ElectionTimeout]);
+        let message = Message { term, body: Body::RequestVoteReply { granted: true } };
+        self.step(rng, vec![Input::Message { from: hello(NODE_2, DiskId(2)), message }]);
     }
 
     /// Returns a node that has started in term 1, with a snapshot through `index`.
     pub fn with_snapshot(index: u64) -> TestNode {
         let mut node = TestNode::new(default_config());
-        let last = EntryId::new(index, 1);
+        let meta = made_up_snapshot(index);
         node.disk.apply(Record::Vote { term: 1, voted_for: None }).expect("a valid record");
-        node.disk.apply(Record::Base { id: last, sum: ANY_CHECKSUM }).expect("a valid record");
-        node.snapshot = Some(SnapshotMeta { last, sum: ANY_CHECKSUM, bytes: 10, crc: ANY_CHECKSUM });
+        // A log's *base* is the last entry that a snapshot has replaced.
+        node.disk.apply(Record::Base { id: meta.last, sum: meta.sum }).expect("a valid record");
+        node.snapshot = Some(meta);
         node.restart();
         node
     }
@@ -125,6 +133,12 @@ impl TestNode {
         refusals
     }
 
+    /// Feeds one input to the node, and returns the effects without performing them.
+    pub fn effects_of(&mut self, input: Input) -> Vec<Effect> {
+        let (_early_messages, unsynced) = self.raft.step(self.now, vec![input]).split_at_sync();
+        unsynced.after_sync().collect()
+    }
+
     fn install_snapshot(&mut self, meta: SnapshotMeta) {
         // If the log lacked the snapshot's last entry, this step's records have already replaced the whole log.
         if self.disk.base != meta.last {
@@ -139,8 +153,13 @@ impl TestNode {
         }
     }
 
+    /// Returns the notifications that have been delayed so far. The caller must deliver them.
+    pub fn stop_delaying_syncs(&mut self) -> Vec<Input> {
+        self.delayed_syncs.take().unwrap_or_default()
+    }
+
     pub fn finish_syncs(&mut self, rng: &mut Random) {
-        let inputs = self.delayed_syncs.take().unwrap_or_default();
+        let inputs = self.stop_delaying_syncs();
         self.step(rng, inputs);
     }
 
