@@ -66,11 +66,11 @@ pub struct Checker {
     pub leaders: BTreeMap<Term, (NodeId, DiskId)>,
     /// All entries that any node has committed, in log order.
     pub committed_log: Vec<Entry>,
-    /// The result of applying each committed entry to `store`.
+    /// The result of applying each committed entry to `reference_store`.
     apply_results: Vec<Applied>,
     /// The reference state machine, which has applied all committed entries.
-    store: Store,
-    /// Every string that was written to `store`, and the entry that wrote it.
+    reference_store: Store,
+    /// Every string that was written to `reference_store`, and the entry that wrote it.
     written_strings: HashMap<Arc<str>, EntryId>,
     key_versions: KeyVersions,
     /// Counts votes and copies of entries, taking into account that nodes may lose their disks.
@@ -102,8 +102,8 @@ impl Checker {
 
     /// Checks the state machine of a node that has applied all committed entries.
     pub fn check_store(&self, node: NodeId, store: &Store) -> CheckResult {
-        if self.is_white_box() && *store != self.store {
-            return fail("state machines equal", format!("{node} has {store:?}, expected {:?}", self.store));
+        if self.is_white_box() && *store != self.reference_store {
+            return fail("state machines equal", format!("{node} has {store:?}, expected {:?}", self.reference_store));
         }
         Ok(())
     }
@@ -132,7 +132,7 @@ impl Checker {
             ReadResult::List(list) => self.key_versions.has_value_at(key, last_index, list.as_ref()),
             ReadResult::Log(strings) => {
                 // Convert the range of log indexes to positions in the list of strings.
-                let all_strings = self.store.strings();
+                let all_strings = self.reference_store.strings();
                 let start = all_strings.position_of(read.from);
                 let end = all_strings.position_of(last_index + 1);
                 let expected = all_strings.iter_from(start).take(end.saturating_sub(start));

@@ -80,7 +80,7 @@ impl World {
             Operation::SaveCommitFailed(log_end) => disk.failed_commit_save = Some(log_end),
 
             // Jobs for the background threads (`snapshots.rs`).
-            Operation::WriteSnapshot(snapshot) => self.start_writing_snapshot(node_index, snapshot)?,
+            Operation::WriteSnapshot(snapshot) => self.schedule_write_snapshot(node_index, snapshot)?,
             Operation::VerifySnapshot => self.queue_verification_result(node_index),
             Operation::SendChunk(chunk) => self.schedule_send_chunk(node_index, chunk),
             Operation::StoreChunk(chunk) => self.schedule_store_chunk(node_index, chunk),
@@ -138,7 +138,7 @@ impl World {
         if disk.is_checkable()
             && let Some(raft) = self.nodes[node_index].raft()
         {
-            self.checker.check_and_record_saved_commit(raft, log_end.last, &self.disks)?;
+            self.checker.on_committed_file_write(raft, log_end.last, &self.disks)?;
         }
         Ok(())
     }
@@ -169,7 +169,7 @@ impl World {
         if !self.disks[node_index].is_checkable() {
             return Ok(());
         }
-        self.checker.check_and_record_logged_commit(raft, span, &self.disks)
+        self.checker.on_commit_line(raft, span, &self.disks)
     }
 
     /// Sets `applied` from a line that the node prints. The *store*, which is the node's state machine, cannot tell the

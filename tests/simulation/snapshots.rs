@@ -1,25 +1,25 @@
 //! Simulates a node's background threads, which write and verify snapshots, and send and store snapshot chunks.
 //!
-//! A *chunk* is the part of a snapshot file that one InstallSnapshot message carries (§7). Most jobs take two
-//! functions. The first one runs when the node's main loop starts the job, and schedules a `NodeTask` after a random
-//! delay. The second one runs that task, and does the work.
+//! A *chunk* is the part of a snapshot file that one InstallSnapshot message carries (§7). A job that takes time has
+//! two functions. For example, `schedule_send_chunk` runs when the node's main loop starts the job, and `send_chunk`
+//! does the work after a random delay.
 //!
-//! A thread reports to the main loop through the node's inbox, and `poll_node` then lets the loop run. A simulated
-//! failure of a job is such a report. A `Failure`, in contrast, means that the simulation has found a bug.
+//! Writing, verifying and receiving a snapshot go wrong at random, all with the probability `snapshot_failure_rate`.
+//! The node is told so in a [`Report`]. The methods return an error only if a check has found a bug.
 
 use super::checker::{CheckResult, Failure, fail};
 use super::disk::SnapshotFile;
 use super::io::{ReceivedSnapshot, SimIo, disk_full_error};
 use super::profile::{Micros, between, chance_per_mille};
 use super::world::{NodeTask, World};
-use crate::node::inbox::{Incoming, SnapshotResult};
+use crate::node::inbox::SnapshotResult;
 use crate::node::raft_loop::io::Item;
 use crate::raft::ready::Input;
 use crate::store::snapshot;
 use crate::types::SnapshotMeta;
 use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 
-/// What a thread puts into the inbox of the node's main loop.
+/// What a thread puts into the inbox of the node's main loop. `poll_node` then lets the loop run.
 type Report = Item<SimIo>;
 
 /// The state of a node's snapshot threads. It is lost in a crash.
@@ -38,27 +38,27 @@ struct PartialSnapshot {
 }
 
 impl World {
-    pub fn start_writing_snapshot(&mut self, node_index: usize, snapshot: SnapshotFile) -> CheckResult {
+    pub fn schedule_write_snapshot(&mut self, node_index: usize, snapshot: SnapshotFile) -> CheckResult {
         self.check_snapshot_against_history(node_index, snapshot.meta)?;
         let delay = between(&mut self.rng, self.profile.snapshot_time);
-        self.schedule_task(delay, node_index, NodeTask::FinishSnapshot(snapshot));
+        self.schedule_task(delay, node_index, NodeTask::WriteSnapshot(snapshot));
         Ok(())
     }
 
     /// Reports the result of writing a snapshot to the node's main loop. The write randomly fails with a full disk.
-    pub fn finish_snapshot(&mut self, node_index: usize, snapshot: SnapshotFile) -> CheckResult {
+    pub fn write_snapshot(&mut self, node_index: usize, snapshot: SnapshotFile) -> CheckResult {
         let is_disk_full = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_disk_full { Err(disk_full_error("snapshot")) } else { Ok(snapshot) };
-        self.nodes[node_index].push_to_inbox(SnapshotResult::Written(result).into());
+        self.nodes[node_index].push_to_inbox(Report::from(SnapshotResult::Written(result)));
         self.poll_node(node_index)
     }
 
     /// Simulates the node's check of its snapshot file. The check takes no time, and randomly reports corruption.
-    /// This runs in the middle of the node's recorded I/O, so the loop sees the report only in its next iteration.
+    /// There is no `poll_node` here, because the loop's current iteration is not over yet (`replay.rs`).
     pub fn queue_verification_result(&mut self, node_index: usize) {
         let is_corrupt = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_corrupt { Err("simulated".into()) } else { Ok(()) };
-        self.nodes[node_index].push_to_inbox(SnapshotResult::Verified(result).into());
+        self.nodes[node_index].push_to_inbox(Report::from(SnapshotResult::Verified(result)));
     }
 
     /// Schedules the sending of a chunk, or randomly drops it to imitate a lost connection or a full queue.
@@ -76,6 +76,7 @@ impl World {
         if file.meta != meta {
             return Ok(());
         }
+        // An offset right at the end of the file is valid, and gives an empty chunk.
         if offset > meta.bytes {
             return fail("chunks", format!("{} sends from byte {offset} of {meta:?}", self.nodes[node_index].id));
         }
@@ -88,6 +89,7 @@ impl World {
 
         let data = file.text[start..end].into();
         let message = Message { term, body: Body::InstallSnapshot { meta, offset, data } };
+        // A chunk is not a reply, so its delivery does not depend on which disk the receiver has.
         let requester_disk = None;
         self.transmit(node_index, to, &message, requester_disk)
     }
@@ -116,7 +118,7 @@ impl World {
             threads.receiving = Some(PartialSnapshot { meta, text: String::new() });
         }
 
-        // A chunk that does not continue the partial snapshot also discards it.
+        // `take` removes the partial snapshot, so it is discarded unless the chunk continues it.
         let mut partial = match threads.receiving.take() {
             Some(partial) if partial.meta == meta && partial.text.len() as u64 == offset => partial,
             _ => return Ok(snapshot_broken(meta, "a piece that does not follow")),
@@ -126,12 +128,12 @@ impl World {
         let stored_bytes = partial.text.len() as u64;
         if stored_bytes < meta.bytes {
             threads.receiving = Some(partial);
-            return Ok(Incoming::Input(Input::ChunkStored { meta, through: stored_bytes }));
+            return Ok(Report::Input(Input::ChunkStored { meta, through: stored_bytes }));
         }
         self.finish_receiving(node_index, meta, partial.text)
     }
 
-    /// Verifies a snapshot whose last chunk has arrived, which randomly fails.
+    /// Verifies a snapshot whose last chunk has arrived. At random, reports the snapshot as broken instead.
     fn finish_receiving(&mut self, node_index: usize, meta: SnapshotMeta, text: String) -> Result<Report, Failure> {
         if chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate) {
             return Ok(snapshot_broken(meta, "simulated"));
@@ -145,10 +147,11 @@ impl World {
             other => return fail("chunks", format!("{id} has assembled an invalid snapshot: {other:?}")),
         };
         let snapshot = ReceivedSnapshot { meta, text, store: state_machine };
-        Ok(SnapshotResult::Received(meta, Ok(snapshot)).into())
+        Ok(Report::from(SnapshotResult::Received(meta, Ok(snapshot))))
     }
 
-    /// Skips a node whose disk is from a backup or from another cluster, because the checker does not know its history.
+    /// Checks that the snapshot matches the committed log. Skips a disk from a backup or from another cluster, because
+    /// the checker does not know the history of such a disk.
     fn check_snapshot_against_history(&mut self, node_index: usize, meta: SnapshotMeta) -> CheckResult {
         if self.disks[node_index].is_checkable() {
             self.checker.check_snapshot(self.nodes[node_index].id, meta)?;
@@ -158,5 +161,5 @@ impl World {
 }
 
 fn snapshot_broken(meta: SnapshotMeta, reason: &str) -> Report {
-    Incoming::Input(Input::SnapshotBroken { meta, why: reason.to_owned() })
+    Report::Input(Input::SnapshotBroken { meta, why: reason.to_owned() })
 }

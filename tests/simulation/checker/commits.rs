@@ -6,9 +6,10 @@
 //! - The COMMIT log line.
 //! - A write of the file `committed`, in which each node saves the id of its last committed entry.
 //! - The commit index in an AppendEntries (`sent_messages.rs`).
-//! - A write of the node's identity (`identities.rs`).
+//! - A write of the members' disk ids, which a node takes from committed entries (`identities.rs`).
 //!
-//! Commits are also recorded in black-box mode, because acknowledged writes are compared with the committed log.
+//! The checks of a node's internal state run only in *white-box* mode. Commits are recorded in every mode, because
+//! acknowledged writes are compared with the committed log. The first argument of `fail` is the name of a check.
 
 use std::sync::Arc;
 
@@ -21,37 +22,46 @@ use crate::types::{Command, Entry, EntryId, Index, NodeId, Role};
 use super::{CheckResult, Checker, disk_of, fail};
 
 impl Checker {
-    /// Records a committed entry. Checks that all nodes commit the same entry at its index, and that a new entry is on
-    /// a majority of the trusted disks (`disk_tracker.rs`).
+    /// Records a committed entry. It must be recorded already, or directly follow the last recorded entry.
     pub(super) fn check_and_record_commit(&mut self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
-        let position = entry.id.index as usize - 1;
-        if let Some(committed_entry) = self.committed_log.get(position) {
-            if self.is_white_box() && committed_entry != entry {
+        if self.is_white_box() {
+            self.check_commit(node, entry, disks)?;
+        }
+
+        if entry.id.index >= self.first_uncommitted_index() {
+            self.committed_log.push(entry.clone());
+            self.apply_and_check(entry)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that all nodes commit the same entry at an index, and that a new entry is on a majority of the trusted
+    /// disks (`disk_tracker.rs`).
+    fn check_commit(&self, node: NodeId, entry: &Entry, disks: &[SimDisk]) -> CheckResult {
+        if let Some(committed_entry) = self.committed_log.get(entry.id.index as usize - 1) {
+            if committed_entry != entry {
                 let details = format!("{node} commits {}, but {} is committed", entry.id, committed_entry.id);
                 return fail("one history", details);
             }
             return Ok(());
         }
 
-        if self.is_white_box() {
-            let copy_count = self.disk_tracker.count_copies(entry, disks);
-            if copy_count < self.majority() {
-                let details =
-                    format!("{node} commits {}, which {copy_count} of {} disks hold", entry.id, self.cluster_size);
-                return fail("commit by majority", details);
-            }
+        let copy_count = self.disk_tracker.count_copies(entry, disks);
+        if copy_count < self.majority() {
+            let details =
+                format!("{node} commits {}, which {copy_count} of {} disks hold", entry.id, self.cluster_size);
+            return fail("commit by majority", details);
         }
-
-        self.committed_log.push(entry.clone());
-        self.apply(entry)
+        Ok(())
     }
 
-    /// Applies a newly committed entry to the reference state. Checks that no client's write takes effect twice.
-    fn apply(&mut self, entry: &Entry) -> CheckResult {
-        let result = self.store.apply(entry);
-        self.record_registration(entry);
+    /// Applies a newly committed entry to the checker's own state machine. Checks that no write takes effect twice.
+    fn apply_and_check(&mut self, entry: &Entry) -> CheckResult {
+        let result = self.reference_store.apply(entry);
+        self.record_disk_registration(entry);
 
         if let Applied::Ok(id) = result {
+            // Keep the key's new value, to compare with later reads.
             self.key_versions.record_write(entry);
             for text in strings_written_by(&entry.command) {
                 let earlier_write = self.written_strings.insert(text.clone(), id);
@@ -69,13 +79,13 @@ impl Checker {
         self.committed_log.len() as Index + 1
     }
 
-    /// Checks the entries that a COMMIT log line reports. They must be on the node's disk. The node must also have
-    /// saved their commit in its `committed` file, or have tried to and failed.
-    pub fn check_and_record_logged_commit(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
+    /// Checks the entries that a COMMIT log line reports. The node is about to apply them, so they must be on its
+    /// disk. It must also have saved their commit in its `committed` file, or have tried to and failed.
+    pub fn on_commit_line(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let disk = disk_of(node, disks);
 
-        // Skip the entries up to the log's base, which a snapshot has replaced.
+        // Skip the entries up to the log's base, which a snapshot has replaced. `range` includes both ends.
         let first_index = span.first.index.max(raft.log().base().index + 1);
         for entry in raft.log().range(first_index, span.last.index) {
             self.check_and_record_commit(node, entry, disks)?;
@@ -85,9 +95,7 @@ impl Checker {
             }
         }
 
-        // A successful save clears `failed_commit_save`. So if that is set, it is the latest attempt.
-        let last_save_attempt = disk.failed_commit_save.or(disk.saved_commit);
-        let has_tried_to_save = last_save_attempt.is_some_and(|attempt| attempt.last.index >= span.last.index);
+        let has_tried_to_save = disk.last_commit_save_attempt().is_some_and(|id| id.index >= span.last.index);
         if self.is_white_box() && !has_tried_to_save {
             let details = format!("{node} commits {}, but has saved {:?}", span.last, disk.saved_commit);
             return fail("commit is saved", details);
@@ -96,7 +104,7 @@ impl Checker {
     }
 
     /// Checks a write of the `committed` file. The saved entry, `last`, must already be in the durable log.
-    pub fn check_and_record_saved_commit(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
+    pub fn on_committed_file_write(&mut self, raft: &Raft, last: EntryId, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         for entry in raft.log().range(self.first_uncommitted_index(), last.index) {
             self.check_and_record_commit(node, entry, disks)?;
@@ -123,10 +131,9 @@ impl Checker {
 
         let term = raft.current_term();
         let has_leader_advanced = raft.role() == Role::Leader && new_index > old_index;
-        if has_leader_advanced
-            && let Some(id) = raft.log().id(new_index)
-            && id.term != term
-        {
+        let Some(id) = raft.log().id(new_index) else { return Ok(()) };
+        let is_from_earlier_term = id.term != term;
+        if has_leader_advanced && is_from_earlier_term {
             let details = format!("{node}, leader of t{term}, commits {id} from an earlier term directly");
             return fail("commit rule 5.4.2", details);
         }

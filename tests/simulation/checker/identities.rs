@@ -23,7 +23,7 @@ impl Checker {
             Some((_, applied_identity)) => applied_identity.clone(),
             None => Identity::default(),
         };
-        let max_identity = self.store.identity();
+        let max_identity = self.reference_store.identity();
         let is_behind_log = is_ahead_of(&min_identity, identity);
         let is_ahead_of_log = is_ahead_of(identity, max_identity);
         if is_behind_log || is_ahead_of_log {
@@ -44,7 +44,7 @@ impl Checker {
         }
 
         for entry in raft.log().range(self.first_uncommitted_index(), raft.commit_index()) {
-            let has_checker_caught_up = !is_ahead_of(identity, self.store.identity());
+            let has_checker_caught_up = !is_ahead_of(identity, self.reference_store.identity());
             if has_checker_caught_up {
                 break;
             }
@@ -53,13 +53,13 @@ impl Checker {
         Ok(())
     }
 
-    /// Records the disks that a committed entry registers, if any. `self.store` must have just applied the entry.
-    pub(super) fn record_registration(&mut self, entry: &Entry) {
+    /// Records the disks that a committed entry registers, if any. `reference_store` must have just applied it.
+    pub(super) fn record_disk_registration(&mut self, entry: &Entry) {
         if let Command::Readmit { node, disk } = entry.command {
             self.disk_tracker.record_readmission(node, disk, entry.id.term);
         }
         if matches!(entry.command, Command::Names(_) | Command::Readmit { .. }) {
-            self.identities.insert(entry.id.index, self.store.identity().clone());
+            self.identities.insert(entry.id.index, self.reference_store.identity().clone());
         }
     }
 }
