@@ -1,9 +1,8 @@
 //! Tests `client verify`, the checker for the nodes' log output. It must report no violation for a correct run, no
 //! matter how the output was saved or reformatted. If no line is lost, it must also verify every property.
 //!
-//! Each log line ends with a *mark*: its line number and a checksum. A node prints a START line whenever its process
-//! starts. A *hole* is a missing or altered part of the output. A *run* is the output of one cluster, and a
-//! *transformation* changes it as a user's tools might, for example by sorting or wrapping the lines.
+//! A *run* is the output of one cluster, and a *transformation* changes it as a user's tools might, for example by
+//! sorting or wrapping the lines. Each log line ends with a *mark*: its line number and a checksum.
 //!
 //! `tests/transcripts/falsified_lines.rs` tests the opposite: that incorrect output is detected.
 //!
@@ -80,7 +79,8 @@ fn transformed_logs_show_no_violation_for_all_runs() {
 }
 
 /// Concatenates the selected `SAVED_RUNS`, transforms the text, and verifies the result. The checker must tell the runs
-/// apart regardless of their timestamps, by the ids of the data directories that the START lines show.
+/// apart regardless of their timestamps, by the ids of the data directories. A node prints its id in the START line
+/// of each process.
 fn check_transformation(run_indexes: &[usize], transformation: Transformation, rng: &mut Random) {
     let (label, expected, transform) = transformation;
     let label = format!("runs {run_indexes:?}, {label}");
@@ -116,7 +116,8 @@ struct LineCounts {
 
 impl LineCounts {
     fn of(logs: &Logs) -> LineCounts {
-        // A damaged line may still have parsed. Then there is a parsed line at the same place in the input.
+        // A *hole* is a missing or altered part of the output. A damaged line may still have parsed, and then there is
+        // a parsed line at the place of its hole.
         let has_parsed_line = |hole: &Hole| logs.lines.iter().any(|line| line.place == hole.place());
         let damaged = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. } | Hole::CutOff { .. }));
         let unparsed = damaged.filter(|hole| !has_parsed_line(hole)).count();

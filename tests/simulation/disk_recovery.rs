@@ -4,7 +4,7 @@
 //! and checks the result against `SimDisk::durable`, the state that must survive.
 //!
 //! The log files are named `wal.1`, `wal.2` and so on. They hold *records*, such as entries and votes. `Persistent` is
-//! the state that results from these records. Its *base* is the last entry that a snapshot has replaced.
+//! the state that results from these records.
 
 use crate::disk::{self as production, Recovered};
 use crate::store::{Store, snapshot};
@@ -174,6 +174,7 @@ impl SimDisk {
             return true;
         }
 
+        // A log's *base* is the last entry that a snapshot has replaced.
         let starts_at_snapshot = self.newest_snapshot().is_some_and(|snapshot| snapshot.meta.last == actual.base);
         if starts_at_snapshot && expected.has(actual.base) {
             expected.compact(actual.base, actual.base_sum);

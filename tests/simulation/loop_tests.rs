@@ -1,8 +1,7 @@
 //! Tests how the raft loop (a node's main loop) schedules its disk work, in simulated clusters without random faults.
 //!
-//! A *sync* forces written data to the disk, and blocks the loop until it is done. With *group commit*, a leader that
-//! has many clients delays appends briefly, so that one write and one sync serve a whole *batch* of them. Times are
-//! simulated microseconds, and a pair of times is a minimum and a maximum.
+//! A *sync* forces written data to the disk, and blocks the loop until it is done. Times are simulated microseconds,
+//! and a pair of times is a minimum and a maximum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,6 +100,8 @@ fn busy_leader_steps_down_if_it_receives_nothing() {
     assert_ne!(world.leader(), Some(leader));
 }
 
+/// With *group commit*, a leader that has many clients delays appends briefly, so that one write and one sync serve a
+/// whole *batch* of them.
 #[test]
 fn appends_that_arrive_during_a_group_commit_share_one_step() {
     // With few clients, the leader does not use group commit.

@@ -54,8 +54,8 @@ impl World {
         Ok(())
     }
 
-    /// Checks a message against the cluster's history. The checker does not know the history of a disk from a backup,
-    /// which has a simpler check (`copies.rs`), or of a disk from another cluster, which has none.
+    /// Checks a message against the cluster's history. If the sender's disk is from a backup, only a simpler check is
+    /// possible (`copies.rs`). If the disk is from another cluster, nothing is checked.
     fn check_sent_message(&mut self, from: usize, to: NodeId, message: &Message) -> CheckResult {
         if self.disks[from].is_checkable() {
             let role = self.nodes[from].raft().expect("only a running node sends messages").role();
@@ -67,7 +67,8 @@ impl World {
         Ok(())
     }
 
-    /// Encodes a message and schedules its delivery. The network may drop or duplicate it.
+    /// Encodes a message and schedules its delivery. The network may drop or duplicate it. `requester_disk` is `None`
+    /// unless the message is a reply.
     pub fn transmit(
         &mut self,
         from: usize,
@@ -111,7 +112,8 @@ impl World {
         let new_prev = if prev_index == 0 { EntryId::ZERO } else { disk.durable_or_pending_entry(prev_index)?.id };
         let mut new_entries = Vec::new();
         for index in prev_index + 1..=last_index {
-            new_entries.push(disk.durable_or_pending_entry(index)?.clone());
+            let entry = disk.durable_or_pending_entry(index)?;
+            new_entries.push(entry.clone());
         }
 
         let body = Body::AppendEntries {

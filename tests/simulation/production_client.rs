@@ -11,8 +11,6 @@
 //!
 //! The simulated timers are 100 times shorter than the production defaults, but the client's timeouts are hard-coded.
 //! So the client's clock shows *production time*, which is the simulated time multiplied by 100.
-//!
-//! A [`Mutant`] is a deliberate bug, which a test switches on to show that the checks catch it.
 
 mod node_side;
 mod probes;
@@ -190,8 +188,8 @@ impl ProductionClient {
         self.route.connection().filter(|connection| connection.socket == socket && !connection.is_broken)
     }
 
-    /// Asks `route` for the next step. It gets the requests to send from the operation in progress, whichever of the
-    /// three that is: they all implement the trait `Exchange`.
+    /// Asks `route` for the next step. `route` takes the requests to send from the operation in progress: a long
+    /// command, a read, or the queue of writes. All three implement the trait `Exchange`.
     fn next_action(&mut self, now: Micros) -> Action {
         let now = to_production_time(now);
         let step = if let Some(long_command) = &mut self.long_command {
@@ -250,7 +248,7 @@ impl World {
             }
 
             // `tick` lets `Route` notice that the client process was suspended, so that this time does not count
-            // towards the timeout.
+            // towards the timeout. A *mutant* is a deliberate bug, which shows that the checks work (`bugs.rs`).
             if self.mutant != Some(Mutant::SuspendedTimeCounts) {
                 client.route.tick(to_production_time(self.now));
             }

@@ -7,8 +7,7 @@
 //!
 //! A *session* lets a client retry safely. The client gives each write a sequence number, and the store (the replicated
 //! state machine) applies each number only once. A write is *invoked* when the client creates it, and is *pending*
-//! until it is acknowledged or abandoned. In between, it may be sent many times, each time as a request with a new
-//! token. A session's id consists of an applied log index (`born`) and a random number (`nonce`).
+//! until it is acknowledged or abandoned. In between, it may be sent many times, each time as a new request.
 //!
 //! The simulator calls [`Workload::wake`] to let a client send requests, and [`Workload::on_reply`] for each reply.
 
@@ -63,6 +62,7 @@ impl PendingWrite {
 struct Client {
     /// If true, the client sends one write at a time, without a session, and does not retry after a timeout.
     is_sessionless: bool,
+    /// A session's id consists of an applied log index (`born`) and a random number (`nonce`).
     session: Option<ClientId>,
     next_seq: u64,
     /// The index of the node that this client assumes to be the leader.

@@ -5,8 +5,7 @@
 //! exit with an error instead of continuing after the gap, unless it is a writer that cannot detect the loss. Without a
 //! restore, it must report no loss.
 //!
-//! A writer numbers its lines within a *session*. The production code keeps the unacknowledged ones in a queue,
-//! [`Changes`]. The first argument of `fail` names the check; `long_lived.rs` lists them.
+//! A writer numbers its lines within a *session*. The first argument of `fail` names the check (`long_lived.rs`).
 
 use super::command::{CommandOutcome, InputLines, InputSession, LongRunningCommand, Task, is_session_refusal};
 use super::current_log::{CurrentLog, Line};
@@ -75,6 +74,7 @@ impl LongRunningCommand {
         log: &CurrentLog,
     ) -> Result<CommandProgress, Failure> {
         let may_report_loss = self.may_have_lost_line(log);
+        // `queue` is the production code that keeps the unacknowledged lines.
         let Task::Append(input, queue) = &mut self.task else { return fail_unexpectedly(client_index) };
 
         match outcome {

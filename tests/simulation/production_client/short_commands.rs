@@ -1,9 +1,7 @@
 //! Gives a production client the work of short commands, such as `client get` or `client append`, and passes the
 //! results to the simulation's checks of reads and writes.
 //!
-//! Each request is kept in two forms: one for the production code, which sends it, and one for the checks. The
-//! production code calls a write a `Change`. Before its first write it opens a *session*, which lets the cluster
-//! recognise a write that is sent again. It collects the lines of a read's reply in a *page*.
+//! Each request is kept in two forms: one for the production code, which sends it, and one for the checks.
 
 use crate::session::change::Change;
 use crate::session::changes::Outcome;
@@ -29,6 +27,7 @@ impl World {
         let is_read = chance_per_mille(&mut self.rng, 300);
         if is_read {
             let read = self.workload.reads.begin_read(&mut self.rng);
+            // The production code collects the lines of the reply in a *page*.
             client.pending_read = Some((IdempotentRequest::page(read.request()), read));
             return;
         }
@@ -37,7 +36,10 @@ impl World {
         let write_count = if is_batch { 8 } else { 1 };
         for _ in 0..write_count {
             // Start each written string with "caller N", so that it differs from the strings that `workload.rs` writes.
-            let pending_write = self.workload.new_write(&format!("caller {client_index}"), None, &mut self.rng);
+            let text_prefix = format!("caller {client_index}");
+            // The production code adds its own *session*, which lets the cluster recognise a write that is sent again.
+            let session = None;
+            let pending_write = self.workload.new_write(&text_prefix, session, &mut self.rng);
             let change = match pending_write.command.clone() {
                 Command::Write { write, .. } => Change::Write(write),
                 Command::Append { text, .. } => Change::Append(text),
@@ -53,8 +55,8 @@ impl World {
         let client = &mut self.production_clients[client_index];
         client.last_reply_at = self.now;
 
-        // `check_sent_once` forbids resending writes to this destination. Lift that when the last write is
-        // acknowledged, or when the node says anything else, such as a redirect, which may call for a resend.
+        // `check_sent_once` forbids resending writes to this destination. The ban ends when the last write is
+        // acknowledged. It also ends with any other kind of answer, because a redirect, for example, needs a resend.
         let is_ack = matches!(answer, Answer::Appended(_));
         let is_last_ack = is_ack && client.pending_writes.len() == 1;
         if is_last_ack || !is_ack {

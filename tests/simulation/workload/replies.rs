@@ -35,7 +35,8 @@ impl Workload {
             (RequestKind::Read(_), _) if self.acked_after_restore.is_some() => Ok(()),
             (RequestKind::Read(read), _) => {
                 self.final_read.on_read_completed();
-                self.reads.complete_read(read, ReadResult::parse(&reply_lines)?, checker)
+                let result = ReadResult::parse(&reply_lines)?;
+                self.reads.complete_read(read, result, checker)
             }
             // A readmission is a log entry, so its success is reported as `Appended`.
             (RequestKind::Readmit, [answer]) if lacks_store_result(answer) || matches!(answer, Answer::Appended(_)) => {
