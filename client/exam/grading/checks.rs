@@ -6,7 +6,7 @@
 use std::fmt;
 
 use super::result::{CheckError, CheckResult};
-use super::{output, same_log, single_node, startup, three_nodes, votes};
+use super::{mid_round, output, same_log, single_node, startup, three_nodes, votes};
 use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub const CHECKS: [Check; 15] = [
     check(CheckGroup::Advanced, "majority", single_node::check_majority_election),
     check(CheckGroup::Advanced, "honest-answers", single_node::check_no_ack_without_replication),
     check(CheckGroup::Advanced, "one-follower", single_node::check_commit_with_one_follower),
-    check(CheckGroup::Advanced, "mid-round", single_node::check_append_during_heartbeats),
+    check(CheckGroup::Advanced, "mid-round", mid_round::check_append_during_heartbeats),
     check(CheckGroup::Advanced, "survives", three_nodes::check_survives_failed_calls),
     check(CheckGroup::Advanced, "output", output::check_event_output),
     check(CheckGroup::Ungraded, "old-term", votes::check_old_term_denied),

@@ -14,7 +14,7 @@ use super::startup::start_serving_nodes;
 use super::three_nodes::start_with_leader;
 use super::trial::{TEST_ENTRY, Trial};
 use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE};
-use crate::exam::student::history::RecordedCall;
+use crate::exam::student::history::{RUN_START, RecordedCall};
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
@@ -61,7 +61,7 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
     // No line is missing. That proves something only if the events have happened.
     if !replication.is_entry_printed {
         // Nodes that send the entry in their own format get a more precise reason.
-        trial.inconclusive_if_entry_encoded(0.0, TEST_ENTRY)?;
+        trial.inconclusive_if_entry_encoded(RUN_START, TEST_ENTRY)?;
         return trial.inconclusive_with_problem("the check needs a leader that replicates strings");
     }
     if !replication.has_held_election {
@@ -79,20 +79,20 @@ fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckErro
     let candidate = NodeId(2);
     let incoming_request = trial.request_vote(STUDENT_NODE, term, candidate)?;
     trial.sleep(PRINT_DELAY)?;
-    trial.wait_during_election(|trial| !trial.calls_since(0.0, RecordedCall::is_vote_request).is_empty())?;
+    trial.wait_during_election(|trial| !trial.calls_since(RUN_START, RecordedCall::is_vote_request).is_empty())?;
     trial.sleep(PRINT_DELAY)?;
 
     let mut missing_lines = Vec::new();
     if !callee_has_printed(trial, &incoming_request) {
         inconclusive_if_exception(trial)?;
-        let evidence = incoming_request.evidence_line("node_1 prints nothing");
+        let evidence = incoming_request.evidence_line_with_remark("node_1 prints nothing");
         missing_lines.push(MissingLine { message: "no line shows a vote request", evidence });
     }
 
-    if let Some(outgoing_request) = trial.calls_since(0.0, RecordedCall::is_vote_request).first() {
+    if let Some(outgoing_request) = trial.calls_since(RUN_START, RecordedCall::is_vote_request).first() {
         let times = (outgoing_request.at - MAX_EARLY_PRINT)..(outgoing_request.at + PRINT_DELAY);
         if !has_printed_during(trial, STUDENT_NODE, times) {
-            let evidence = outgoing_request.evidence_line("node_1 prints nothing");
+            let evidence = outgoing_request.evidence_line_with_remark("node_1 prints nothing");
             missing_lines.push(MissingLine { message: "no line shows an election", evidence });
         }
     }
@@ -102,7 +102,7 @@ fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckErro
 /// Appends an entry, and looks for the followers' lines about heartbeats and about that entry.
 fn test_replication_output(trial: &mut Trial, first_leader: NodeId) -> Result<ReplicationOutput, CheckError> {
     // A custom call is one that the assignment does not define. It may be the student's own kind of vote request.
-    let has_held_election = !trial.calls_since(0.0, |call| call.is_vote_request() || call.is_custom()).is_empty();
+    let has_held_election = !trial.calls_since(RUN_START, |call| call.is_vote_request() || call.is_custom()).is_empty();
 
     // The leader may change during this wait.
     trial.wait_between_heartbeats()?;
@@ -124,7 +124,7 @@ fn test_replication_output(trial: &mut Trial, first_leader: NodeId) -> Result<Re
 
 /// Returns false if the wait times out. One follower is enough, because other checks test replication.
 fn wait_until_follower_prints_entry(trial: &mut Trial, leader: NodeId) -> Result<bool, CheckError> {
-    let timeout = trial.replication_secs() + trial.max_heartbeat_interval();
+    let timeout = trial.replication_secs() + trial.allowed_heartbeat_interval();
     let follower_has_printed_entry =
         |trial: &Trial| trial.has_printed(|node, _, text| node != leader && text.contains(TEST_ENTRY));
     trial.wait_until(timeout, follower_has_printed_entry)
@@ -132,21 +132,21 @@ fn wait_until_follower_prints_entry(trial: &mut Trial, leader: NodeId) -> Result
 
 /// Detects that there were heartbeats, but that none of them made its receiver print a line.
 fn missing_heartbeat_line(trial: &Trial) -> Result<Option<MissingLine>, CheckError> {
-    let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
+    let heartbeats = trial.calls_since(RUN_START, RecordedCall::is_heartbeat);
     if heartbeats.is_empty() || heartbeats.iter().any(|call| callee_has_printed(trial, call)) {
         return Ok(None);
     }
 
     inconclusive_if_exception(trial)?;
-    let evidence = heartbeats[0].evidence_line("no follower prints anything");
+    let evidence = heartbeats[0].evidence_line_with_remark("no follower prints anything");
     Ok(Some(MissingLine { message: "no line shows a heartbeat", evidence }))
 }
 
 /// Call this if no follower has printed the entry. The line counts as missing only if a follower accepted the entry.
 fn missing_entry_line(trial: &Trial) -> Option<MissingLine> {
-    let heartbeats = trial.calls_since(0.0, RecordedCall::is_heartbeat);
+    let heartbeats = trial.calls_since(RUN_START, RecordedCall::is_heartbeat);
     let delivery = heartbeats.iter().find(|call| call.contains_text(TEST_ENTRY) && call.is_accepted())?;
-    let evidence = delivery.evidence_line("it must print the string");
+    let evidence = delivery.evidence_line_with_remark("it must print the string");
     Some(MissingLine { message: "no follower prints the string", evidence })
 }
 

@@ -7,7 +7,7 @@
 
 use super::problem::{Cause, Explanation, Problem};
 use crate::exam::student::history::RecordedCall;
-use crate::exam::student::rules::EvidenceLine;
+use crate::exam::student::rules::{EvidenceLine, NO_REMARK};
 use crate::exam::student::world::StoryError;
 use crate::terminal::json::Json;
 
@@ -129,10 +129,14 @@ impl RecordedCall {
     }
 }
 
-/// Returns an evidence line for each of the first few calls. The report prints `remark` next to each line.
-pub fn evidence_lines<'a>(
+/// Returns an evidence line for each of the first few calls.
+pub fn evidence_lines<'a>(calls: impl IntoIterator<Item = &'a RecordedCall>) -> Vec<EvidenceLine> {
+    evidence_lines_with_remark(calls, NO_REMARK)
+}
+
+pub fn evidence_lines_with_remark<'a>(
     calls: impl IntoIterator<Item = &'a RecordedCall>,
     remark: &'static str,
 ) -> Vec<EvidenceLine> {
-    calls.into_iter().take(MAX_EVIDENCE_CALLS).map(|call| call.evidence_line(remark)).collect()
+    calls.into_iter().take(MAX_EVIDENCE_CALLS).map(|call| call.evidence_line_with_remark(remark)).collect()
 }

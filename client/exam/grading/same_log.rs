@@ -4,8 +4,6 @@
 //! files for the entries (see `student/held/memory.py`). The search cannot tell the log from any other variable or file
 //! that contains the text, except for files that Python's `logging` writes.
 //!
-//! A node in which the search finds an entry is a *holder* of that entry.
-//!
 //! The check controls the nodes through a [`Trial`], which records each step in a script that reproduces a failure. A
 //! *claim* is an assertion in that script, such as `see leader 1`. The check is *inconclusive* if it can neither pass
 //! nor fail the nodes, for example because the search finds an entry on no node.
@@ -17,7 +15,7 @@ use super::three_nodes::start_with_leader;
 use super::trial::Trial;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::RecordedCall;
-use crate::exam::student::rules::EvidenceLine;
+use crate::exam::student::rules::{EvidenceLine, NO_REMARK};
 use crate::exam::student::world::World;
 
 /// The entries to append. Their numbers are unusual, so that the search does not match text in the student's own code.
@@ -33,7 +31,7 @@ const RULE_NO_OVERWRITE: &str = "All running nodes keep the same log. A follower
 const RULE_LEADER_STORES: &str = "All running nodes keep the same log. That includes the leader.
   Which line adds a committed string to the leader's own log? Can the next string replace it before that?";
 
-/// An entry that one node stores and another node lacks.
+/// An entry that one node stores and another node lacks. A node in which the search finds an entry is a *holder*.
 struct MissingEntry<'a> {
     /// The client's call that appended the entry.
     append: &'a RecordedCall,
@@ -151,14 +149,14 @@ fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: 
     };
 
     // Show the appends, the first call that brought each entry to `non_holder`, and the result of the search.
-    let mut evidence = evidence_lines(appends, "");
+    let mut evidence = evidence_lines(appends);
     for entry in TEST_ENTRIES {
         if let Some(delivery) = trial.deliveries_since(since, non_holder, entry).first() {
-            evidence.push(delivery.evidence_line(""));
+            evidence.push(delivery.evidence_line());
         }
     }
     let search_line = |finding, remark| EvidenceLine { at: trial.now(), text: finding, remark, page_line: None };
-    evidence.push(search_line(format!("{holder} has \"{text}\""), ""));
+    evidence.push(search_line(format!("{holder} has \"{text}\""), NO_REMARK));
     evidence.push(search_line(format!("{non_holder} does not have it"), "neither in memory nor in a file"));
 
     let message = format!("the client gets True for \"{text}\"; {holder} keeps it, but {non_holder} does not");

@@ -23,6 +23,8 @@ use crate::exam::student::world::World;
 
 /// The time that a node may take to start serving, in seconds on its own virtual clock.
 const STARTUP_TIMEOUT_SECS: f64 = 15.0;
+/// Makes [`diagnose_startup`] look at the source code only.
+const NO_EXCEPTION: Option<&str> = None;
 
 // Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_ONE_FILE: &str = "The node is one Python file.
@@ -43,7 +45,7 @@ pub fn check_nodes_start(world: &mut World) -> CheckResult {
         return fail(RULE_ONE_FILE, "the folder holds no Python file".to_string(), Vec::new(), no_script);
     }
 
-    let source_diagnosis = diagnose_startup(world, None);
+    let source_diagnosis = diagnose_startup(world, NO_EXCEPTION);
     let result = Trial::start(world, &[]).and_then(|mut trial| wait_until_serving(&mut trial));
 
     match (result, source_diagnosis) {
@@ -78,7 +80,10 @@ pub fn wait_until_serving(trial: &mut Trial) -> Result<(), CheckError> {
         }
     }
 
-    match trial.exited_node().or_else(|| unresponsive_node(trial)) {
+    if let Some(node) = trial.exited_node() {
+        return explain_why_not_serving(trial, node);
+    }
+    match unresponsive_node(trial) {
         Some(node) => explain_why_not_serving(trial, node),
         None => Ok(()),
     }
@@ -108,7 +113,7 @@ fn explain_why_not_serving(trial: &mut Trial, node: NodeId) -> Result<(), CheckE
             }
             // The call may have reached the node, and raised an exception there.
             if let Some(problem) = last_exam_call(trial, node).and_then(Problem::of_call) {
-                let message = with_diagnosis(problem.text, trial.world, None);
+                let message = with_diagnosis(problem.text, trial.world, NO_EXCEPTION);
                 return trial.fail(problem.rule, message, problem.evidence, "see leader");
             }
             fail_with_symptom(trial, node, RULE_SERVE_ON_PORT, "does not answer is_leader()")
@@ -128,7 +133,7 @@ fn fail_with_symptom(trial: &mut Trial, node: NodeId, rule: &'static str, sympto
     // `Trial::fail` adds the last exception to the evidence. Without one, show the last call instead.
     let mut evidence = Vec::new();
     if exception.is_none() {
-        evidence.extend(last_exam_call(trial, node).map(|call| call.evidence_line("")));
+        evidence.extend(last_exam_call(trial, node).map(|call| call.evidence_line()));
         // If the node has exited, its last output line may explain why.
         if trial.exited_node().is_some() {
             evidence.extend(trial.last_printed_line(node));

@@ -22,7 +22,7 @@ use super::problem::Problem;
 use super::result::CheckFailure;
 use crate::exam::student::history::LineRef;
 use crate::exam::student::page_writer::{PageWriter, verdict_json};
-use crate::exam::student::rules::{EvidenceLine, Violation};
+use crate::exam::student::rules::{EvidenceLine, NO_REMARK, Violation};
 use crate::exam::student::world::player::StudentPlayer;
 use crate::terminal::json::{Json, members};
 
@@ -137,7 +137,8 @@ pub fn saved_page_json(player: &mut StudentPlayer, failure: &CheckFailure) -> Js
         violations.push(failed_claim_json(&player.world_mut().page_writer, failure, final_claim));
     }
 
-    members! { lines: lines, verdict: verdict_json(violations, "") }.into()
+    let no_remark = "";
+    members! { lines: lines, verdict: verdict_json(violations, no_remark) }.into()
 }
 
 /// Presents the failure as a violation that points to `claim`, the story's last line.
@@ -146,7 +147,7 @@ fn failed_claim_json(page_writer: &PageWriter, failure: &CheckFailure, claim: &s
     // `NodeId(0)` stands for the story itself.
     let at = page_writer.last_line_time.as_secs_f64();
     let claim_line = LineRef { lane: NodeId(0), at, text: format!("story {claim}") };
-    let link_to_claim = EvidenceLine { at, text: String::new(), remark: "", page_line: Some(claim_line) };
+    let link_to_claim = EvidenceLine { at, text: String::new(), remark: NO_REMARK, page_line: Some(claim_line) };
 
     page_writer.violation_json(&Violation {
         rule: failure.rule,

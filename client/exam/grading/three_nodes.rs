@@ -2,16 +2,11 @@
 //! assignment shows. Times are in virtual seconds since the nodes started, and each log entry is a string.
 //!
 //! A check controls the nodes through a [`Trial`], which executes commands and records them as a *story*, a script that
-//! `client play` can replay:
+//! `client play` can replay. Assertions in the story are called *claims*: `see …` asserts that something happens, and
+//! `never …` that it does not. A failure ends the story with claims such as `see leader`.
 //!
-//! - `play 2 votes` replaces node_2 with a stub that grants its vote. With `play 2 refuses`, the stub denies it.
-//! - `see …` asserts that something happens, and `never …` that it does not. Such an assertion is called a *claim*.
-//!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. For example,
-//! the stubs cannot imitate *custom* voting, which differs from the assignment's `request_vote(TERM, CANDIDATE)`.
-//!
-//! The last argument of [`Trial::fail`] holds the claims to add to the end of the story. The methods named
-//! `…_with_problem` also report the first step of the protocol that is missing or broken.
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. The methods
+//! named `…_with_problem` also report the first step of the protocol that is missing or broken.
 
 use std::ops::Range;
 
@@ -19,26 +14,15 @@ use raft_lab::http::xml_rpc::Value;
 use raft_lab::types::NodeId;
 
 use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_ONE_VOTER_SUFFICES, RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
-use super::result::{CheckError, CheckResult, evidence_lines};
+use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with_remark};
 use super::startup::{start_serving_nodes, wait_until_serving};
 use super::trial::Trial;
-use super::votes::inconclusive_if_custom_voting;
+use super::votes::unless_custom_voting;
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::RecordedCall;
-use crate::exam::student::rules::{EvidenceLine, RULE_REPLICATE};
+use crate::exam::student::history::{RUN_START, RecordedCall};
+use crate::exam::student::rules::{EvidenceLine, NO_REMARK, RULE_REPLICATE};
 use crate::exam::student::world::World;
 
-/// The timing that the assignment specifies, widened to allow for the duration of calls.
-const EXPECTED_ELECTION_TIMEOUT: Range<f64> = 5.5..11.0;
-const EXPECTED_HEARTBEAT_INTERVAL: Range<f64> = 1.5..5.5;
-/// After a split vote, the time allowed for electing a leader is [`Trial::leader_wait_secs`] multiplied by this factor.
-const SPLIT_VOTE_WAIT_FACTOR: f64 = 2.5;
-/// The elections are considered over once the same node has led for this many seconds without any vote request.
-const STABLE_LEADER_SECS: f64 = 10.0;
-/// The maximum number of steps in [`run_until_candidate`]. Each step advances the node's clock or delivers a message.
-const MAX_CANDIDATE_STEPS: usize = 10;
-/// The number of heartbeats that a leader must send after its election to count as still working.
-const MIN_HEARTBEATS: usize = 3;
 /// A parameter named `situation` is a clause that starts the failure message, such as "node_1 is back, and ".
 const NO_SITUATION: &str = "";
 
@@ -73,6 +57,10 @@ pub fn check_typical_run(world: &mut World) -> CheckResult {
     let remarks = format_remarks(&trial);
     Ok(format!("{leader} is elected after {elapsed:.1} s{remarks}; \"SET 5\" and \"ADD 1\" reach both followers"))
 }
+
+/// The timing that the assignment specifies, widened to allow for the duration of calls.
+const EXPECTED_ELECTION_TIMEOUT: Range<f64> = 5.5..11.0;
+const EXPECTED_HEARTBEAT_INTERVAL: Range<f64> = 1.5..5.5;
 
 /// Describes what does not fail the check, but is worth knowing: timing that differs from the assignment's, and
 /// exceptions. Returns an empty string if there is nothing.
@@ -156,8 +144,8 @@ fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<NodeId, CheckError> 
     Ok(leader)
 }
 
-/// Checks that a leader emerges after node_1 and node_3 become candidates in the same term. node_2 is a stub that
-/// denies all votes.
+/// Checks that a leader emerges after node_1 and node_3 become candidates in the same term. node_2 is a stub (a
+/// stand-in with fixed replies) that denies all votes.
 pub fn check_split_vote(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["play 2 refuses"])?;
     for node in [NodeId(1), NodeId(3)] {
@@ -180,6 +168,9 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
     let winning_term = last_request.and_then(term_text).unwrap_or_else(|| term.clone());
     Ok(format!("two nodes are candidates in term {term}; {leader} wins term {winning_term}"))
 }
+
+/// The maximum number of steps in [`run_until_candidate`]. Each step advances the node's clock or delivers a message.
+const MAX_CANDIDATE_STEPS: usize = 10;
 
 /// Advances the node's clock until it requests a vote. Delivers all other messages, but leaves vote requests in flight.
 fn run_until_candidate(trial: &mut Trial, node: NodeId) -> Result<(), CheckError> {
@@ -213,6 +204,11 @@ fn common_first_term(trial: &Trial) -> Result<String, CheckError> {
 fn term_text(vote_request: &RecordedCall) -> Option<String> {
     vote_request.request.params.first().map(Value::to_string)
 }
+
+/// After a split vote, the time allowed for electing a leader is [`Trial::leader_wait_secs`] multiplied by this factor.
+const SPLIT_VOTE_WAIT_FACTOR: f64 = 2.5;
+/// The elections are considered over once the same node has led for this many seconds without any vote request.
+const STABLE_LEADER_SECS: f64 = 10.0;
 
 /// Waits until one node has led for [`STABLE_LEADER_SECS`] without any vote request. Returns that node, and the time at
 /// which this period began.
@@ -253,10 +249,7 @@ fn fail_for_unresolved_split_vote<T>(trial: &mut Trial, elapsed: f64) -> Result<
     };
     let message = format!("two nodes start an election at the same time, and after {elapsed:.0} s {state}");
     let failure = trial.fail_with_problem(rule, message, election_evidence(trial), &claim);
-
-    // Test for custom voting only now, because the test sends a vote request, which must not appear in the failure.
-    inconclusive_if_custom_voting(trial)?;
-    failure
+    unless_custom_voting(trial, failure)
 }
 
 /// Checks that a node keeps working after calls to stopped nodes.
@@ -274,7 +267,9 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
 fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<(), CheckError> {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     trial.wait_during_election(has_called_stopped_node)?;
-    let first_contact_at = first_call_to_stopped_node(&trial)?;
+    let Some(first_contact_at) = trial.world.history.first_call_to_stopped_node_at() else {
+        return inconclusive_as_no_stopped_node_called(&trial);
+    };
     trial.sleep(3.0)?;
 
     trial.execute(&format!("play {} votes", voter.0))?;
@@ -286,7 +281,7 @@ fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<()
     }
 
     let text = "node_1 first tries to contact a stopped node".to_string();
-    let mut evidence = vec![EvidenceLine { at: first_contact_at, text, remark: "", page_line: None }];
+    let mut evidence = vec![EvidenceLine { at: first_contact_at, text, remark: NO_REMARK, page_line: None }];
     evidence.extend(election_evidence(&trial));
 
     let situation = format!("both others were stopped. Now {voter} is back and would vote for node_1");
@@ -296,11 +291,11 @@ fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<()
         format!("{situation}, which does not lead in {:.0} s", trial.leader_wait_secs())
     };
     let failure = trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
-
-    // Test for custom voting only now, because the test sends a vote request, which must not appear in the failure.
-    inconclusive_if_custom_voting(&mut trial)?;
-    failure
+    unless_custom_voting(&mut trial, failure)
 }
+
+/// The number of heartbeats that a leader must send after its election to count as still working.
+const MIN_HEARTBEATS: usize = 3;
 
 /// Stops node_3. Checks that the leader keeps sending heartbeats to the remaining follower.
 fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckError> {
@@ -313,7 +308,7 @@ fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckErr
         return Ok(());
     }
 
-    let evidence = evidence_lines(trial.calls_since(0.0, RecordedCall::is_heartbeat), "");
+    let evidence = evidence_lines(trial.calls_since(RUN_START, RecordedCall::is_heartbeat));
     let claim = claim_forbidding_last_election(&trial);
     let message = format!("node_3 is stopped, and no leader sends {MIN_HEARTBEATS} heartbeats in a row");
     trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, &claim)
@@ -321,7 +316,7 @@ fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckErr
 
 fn heartbeats_since_last_election(trial: &Trial) -> usize {
     let mut count = 0;
-    for call in trial.world.history.peer_calls(0.0..) {
+    for call in trial.world.history.peer_calls(RUN_START..) {
         if call.is_vote_request() {
             count = 0;
         } else if call.is_heartbeat() {
@@ -347,23 +342,19 @@ pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
         return trial.fail(RULE_NO_LEADER_WHEN_ALONE, message, Vec::new(), "never 1: leads");
     }
 
-    // A node that has never tried to start an election proves nothing, so the `?` makes the check inconclusive.
-    first_call_to_stopped_node(&trial)?;
+    // A node that has never tried to start an election proves nothing.
+    if !has_called_stopped_node(&trial) {
+        return inconclusive_as_no_stopped_node_called(&trial);
+    }
     Ok("a node does not become leader while both others are stopped".to_string())
 }
 
-/// A stopped node's host name does not resolve, so a failed lookup shows that a node has tried to call one.
 fn has_called_stopped_node(trial: &Trial) -> bool {
-    !trial.world.history.failed_lookup_times.is_empty()
+    trial.world.history.first_call_to_stopped_node_at().is_some()
 }
 
-/// Returns the time of the first call to a stopped node. Without such a call, the check is inconclusive.
-fn first_call_to_stopped_node(trial: &Trial) -> Result<f64, CheckError> {
-    let Some(&first_call_at) = trial.world.history.failed_lookup_times.first() else {
-        let reason = format!("it calls no stopped node in {:.0} s", trial.leader_wait_secs());
-        return trial.inconclusive_with_problem(&reason);
-    };
-    Ok(first_call_at)
+fn inconclusive_as_no_stopped_node_called<T>(trial: &Trial) -> Result<T, CheckError> {
+    trial.inconclusive_with_problem(&format!("it calls no stopped node in {:.0} s", trial.leader_wait_secs()))
 }
 
 // The steps that several checks share.
@@ -440,8 +431,8 @@ fn expect_confirmation(trial: &mut Trial, append: &Append, situation: &str) -> R
     }
 
     let text = append.text;
-    let mut evidence = evidence_lines(trial.calls_since(append.since, |call| call.contains_text(text)), "");
-    evidence.push(append.client_call.evidence_line("its last answer"));
+    let mut evidence = evidence_lines(trial.calls_since(append.since, |call| call.contains_text(text)));
+    evidence.push(append.client_call.evidence_line_with_remark("its last answer"));
 
     let message = format!("{situation}the client does not get True for \"{text}\"");
     let rule = if append.followers.len() == 1 { RULE_ONE_FOLLOWER_SUFFICES } else { RULE_APPEND_RESULT };
@@ -459,14 +450,14 @@ fn expect_delivery(trial: &mut Trial, append: &Append, rule: &'static str, situa
     trial.inconclusive_if_entry_encoded(since, text)?;
 
     // The follower has either received the entry without accepting it, or not received it at all.
-    let mut evidence = vec![append.client_call.evidence_line("the leader reports a commit")];
+    let mut evidence = vec![append.client_call.evidence_line_with_remark("the leader reports a commit")];
     let deliveries = trial.deliveries_since(since, follower, text);
     let (verb, failing_claim) = if let Some(delivery) = deliveries.first().copied() {
-        evidence.extend(evidence_lines(deliveries, "this must be True"));
+        evidence.extend(evidence_lines_with_remark(deliveries, "this must be True"));
         ("accept", format!("see {}: {} = True", follower.0, delivery.request_text()))
     } else {
         let heartbeats = trial.calls_since(since, |call| call.is_heartbeat() && call.to == follower);
-        evidence.extend(evidence_lines(heartbeats, "without it"));
+        evidence.extend(evidence_lines_with_remark(heartbeats, "without it"));
         ("receive", format!("see {}: \"{text}\"", follower.0))
     };
 
@@ -491,13 +482,13 @@ fn describe_leaders(trial: &Trial) -> String {
 
 /// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
 fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
-    let vote_requests = trial.calls_since(0.0, RecordedCall::is_vote_request);
+    let vote_requests = trial.calls_since(RUN_START, RecordedCall::is_vote_request);
     let skipped = vote_requests.len().saturating_sub(4);
-    let mut evidence = evidence_lines(vote_requests.into_iter().skip(skipped), "");
+    let mut evidence = evidence_lines(vote_requests.into_iter().skip(skipped));
 
     for node in ALL_NODES {
         if let Some(poll) = trial.latest_leader_poll(node) {
-            evidence.push(poll.evidence_line(""));
+            evidence.push(poll.evidence_line());
         }
     }
     evidence
@@ -506,7 +497,7 @@ fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
 /// Returns a deliberately false claim: that the most recent vote request is never sent. A check adds it to the story
 /// after an unwanted election, so that the replay fails at that election.
 fn claim_forbidding_last_election(trial: &Trial) -> String {
-    if let Some(request) = trial.calls_since(0.0, RecordedCall::is_vote_request).last()
+    if let Some(request) = trial.calls_since(RUN_START, RecordedCall::is_vote_request).last()
         && let Some(candidate) = request.calling_node()
     {
         return format!("never {}: {}", candidate.0, request.request_text());

@@ -1,9 +1,6 @@
 //! Lets a check of the autograder wait for elections and heartbeats. Students' nodes do not all use the timing that the
 //! course assignment specifies, so fixed time limits would fail correct but slow nodes. The limits here adapt to the
 //! timing that the [`Trial`], one run of the nodes, has observed so far. Times are in virtual seconds.
-//!
-//! A *gap* is the measured time between two consecutive heartbeats to the same follower. A *round* of heartbeats has
-//! one heartbeat per follower.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,7 +9,7 @@ use raft_lab::types::NodeId;
 
 use super::result::CheckError;
 use super::trial::Trial;
-use crate::exam::student::history::RecordedCall;
+use crate::exam::student::history::{RUN_START, RecordedCall};
 
 /// The minimum time allowed for electing a leader: three times the assignment's longest election timeout.
 pub const LEADER_WAIT_SECS: f64 = 30.0;
@@ -56,18 +53,18 @@ impl Trial<'_> {
     /// own clock, so this uses the clock of the candidate.
     pub fn observed_election_timeout(&self) -> Option<f64> {
         let clocks = &self.world.page_writer.clocks;
-        let vote_requests = self.calls_since(0.0, RecordedCall::is_vote_request);
-        let times = vote_requests.iter().filter_map(|call| Some(clocks.local_time(call.calling_node()?, call.at)));
-        times.min_by(f64::total_cmp)
+        let vote_requests = self.calls_since(RUN_START, RecordedCall::is_vote_request);
+        let local_time = |call: &RecordedCall| call.calling_node().map(|node| clocks.local_time(node, call.at));
+        vote_requests.into_iter().filter_map(local_time).min_by(f64::total_cmp)
     }
 }
 
 /// Heartbeats that are older than this many seconds are not measured.
 const GAP_WINDOW_SECS: f64 = 40.0;
-/// The number of latest gaps that [`Trial::longest_heartbeat_gap`] considers.
+/// The number of latest gaps that [`Trial::longest_observed_gap`] considers.
 const RECENT_GAPS: usize = 10;
 
-// Measuring the heartbeats.
+// Measuring the heartbeats. A *gap* is the time between two consecutive heartbeats to the same follower.
 impl Trial<'_> {
     /// Returns the gaps of the last [`GAP_WINDOW_SECS`], oldest first.
     pub fn heartbeat_gaps(&self) -> Vec<f64> {
@@ -83,7 +80,7 @@ impl Trial<'_> {
         gaps
     }
 
-    pub fn longest_heartbeat_gap(&self) -> Option<f64> {
+    pub fn longest_observed_gap(&self) -> Option<f64> {
         self.heartbeat_gaps().into_iter().rev().take(RECENT_GAPS).reduce(f64::max)
     }
 }
@@ -98,8 +95,8 @@ const LONGEST_TOLERATED_INTERVAL: f64 = LEADER_WAIT_SECS / 2.0;
 // Time limits. A limit that is too short would fail a correct node, so these methods overestimate the interval.
 impl Trial<'_> {
     /// Returns the time that a check allows for the leader's next heartbeat.
-    pub fn max_heartbeat_interval(&self) -> f64 {
-        let mut interval = self.longest_heartbeat_gap().unwrap_or_default();
+    pub fn allowed_heartbeat_interval(&self) -> f64 {
+        let mut interval = self.longest_observed_gap().unwrap_or_default();
         if self.heartbeat_gaps().len() < MIN_RELIABLE_GAPS {
             interval = interval.max(LONGEST_TEMPLATE_INTERVAL);
         }
@@ -108,7 +105,7 @@ impl Trial<'_> {
 
     /// Returns the time that a leader may take to replicate an entry: two heartbeat intervals plus a margin.
     pub fn replication_secs(&self) -> f64 {
-        2.0 * self.max_heartbeat_interval() + 1.0
+        2.0 * self.allowed_heartbeat_interval() + 1.0
     }
 
     /// Sleeps for [`Self::replication_secs`]. A check must do so before it stops a node after an append, because the
@@ -123,7 +120,8 @@ const SPECIFIED_INTERVAL: f64 = 2.0;
 /// The part of a heartbeat interval in which the last round is over, and the next one is not imminent.
 const QUIET_PART_OF_INTERVAL: Range<f64> = 0.2..0.6;
 
-// Finding a quiet moment. Here an overestimate of the interval could select a moment just before the next round.
+// Finding a quiet moment between two *rounds*. A round has one heartbeat per follower. Here an overestimate of the
+// interval could select a moment just before the next round.
 impl Trial<'_> {
     /// Waits until the leader is between two rounds. Checks call this before they append an entry or stop a node, so
     /// that a race with a heartbeat fails only `mid-round`, the check for that race.
@@ -133,7 +131,7 @@ impl Trial<'_> {
             if self.is_between_heartbeats() {
                 break;
             }
-            let interval = self.max_heartbeat_interval().min(SPECIFIED_INTERVAL);
+            let interval = self.allowed_heartbeat_interval().min(SPECIFIED_INTERVAL);
             self.sleep(0.1 * interval)?;
         }
         Ok(())
@@ -141,7 +139,7 @@ impl Trial<'_> {
 
     fn is_between_heartbeats(&self) -> bool {
         // A stopped follower can inflate the measured gap, so assume no more than the assignment's interval.
-        let Some(gap) = self.longest_heartbeat_gap() else { return false };
+        let Some(gap) = self.longest_observed_gap() else { return false };
         let interval = gap.min(SPECIFIED_INTERVAL);
 
         let recent_heartbeats = self.calls_since(self.now() - interval, RecordedCall::is_heartbeat);

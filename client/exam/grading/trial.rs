@@ -19,7 +19,7 @@ use raft_lab::types::NodeId;
 use super::problem::Problem;
 use super::result::{self, CheckError};
 use crate::exam::student::ALL_NODES;
-use crate::exam::student::history::{Caller, NodeState, RecordedCall, RecordedException, RunEvent};
+use crate::exam::student::history::{Caller, NodeState, RUN_START, RecordedCall, RecordedException, RunEvent};
 use crate::exam::student::rules::{EvidenceLine, Violation};
 use crate::exam::student::world::{Limits, StoryError, World};
 
@@ -124,8 +124,8 @@ impl<'a> Trial<'a> {
         Ok(())
     }
 
-    /// Adds a claim that currently holds to the story. This protects the setup: when `story::shrink` later shortens the
-    /// story, it keeps the lines that the claim depends on.
+    /// Adds a claim to the story without testing it, so the caller must know that it holds. This protects the setup:
+    /// when `story::shrink` later shortens the story, it keeps the lines that the claim depends on.
     pub fn record_claim(&mut self, claim: &str) -> Result<(), CheckError> {
         self.record_elapsed_time()?;
         self.story.push(claim.to_string());
@@ -181,7 +181,7 @@ impl Trial<'_> {
             if call.returned_truthy() || self.now() > started_at + REPLY_TIMEOUT_SECS {
                 return Ok(call);
             }
-            self.sleep(self.max_heartbeat_interval())?;
+            self.sleep(self.allowed_heartbeat_interval())?;
             self.wait_between_heartbeats()?;
         }
 
@@ -255,12 +255,12 @@ impl Trial<'_> {
     }
 
     pub fn vote_requests_from(&self, candidate: NodeId) -> Vec<&RecordedCall> {
-        self.calls_since(0.0, |call| call.is_vote_request() && call.calling_node() == Some(candidate))
+        self.calls_since(RUN_START, |call| call.is_vote_request() && call.calling_node() == Some(candidate))
     }
 
     /// Returns true if a node has passed `text` on, or may have done so in an encoded form.
     pub fn has_sent(&self, text: &str) -> bool {
-        self.world.history.may_have_sent(0.0.., text)
+        self.world.history.may_have_sent(RUN_START.., text)
     }
 
     /// Returns true if any output line satisfies `predicate`, which receives the node, the time and the text.
@@ -329,7 +329,8 @@ impl Trial<'_> {
     }
 
     pub fn fail_with_violation<T>(&mut self, violation: Violation) -> Result<T, CheckError> {
-        self.fail(violation.rule, violation.message, violation.evidence, "")
+        let no_claims = "";
+        self.fail(violation.rule, violation.message, violation.evidence, no_claims)
     }
 
     /// Returns an inconclusive result with `reason`. If the nodes use their own protocol, reports that as the reason
@@ -360,9 +361,9 @@ impl Trial<'_> {
         }
     }
 
-    /// Makes the check inconclusive if the nodes may have sent the entry `text` in an encoded form. That is the case if
-    /// no call after `since` contains `text` literally, and at least one of these calls is not defined by the
-    /// assignment.
+    /// Makes the check inconclusive if the nodes may have sent the entry `text` in an encoded form, such as Base64.
+    /// That is the case if no call after `since` contains `text` literally, and at least one of these calls is not
+    /// defined by the assignment.
     pub fn inconclusive_if_entry_encoded(&self, since: f64, text: &str) -> Result<(), CheckError> {
         self.inconclusive_if_custom_protocol()?;
         match self.world.history.find_call_that_may_encode(since.., text) {

@@ -1,17 +1,11 @@
 //! Autograder checks for how a student's node responds to vote requests. Times are in virtual seconds.
 //!
-//! A check controls the nodes through a [`Trial`], which executes commands and records them as a replayable script:
+//! A check controls the nodes through a [`Trial`], which executes commands and records them as a replayable script.
+//! Assertions in the script are called *claims*: `see 1: …` asserts that node_1 handles a given call, and `never 1: …`
+//! that it does not.
 //!
-//! - `play 2 refuses` replaces node_2 with a stub that denies its vote.
-//! - `see 1: …` asserts that node_1 handles a given call, and `never 1: …` that it does not. Such an assertion is
-//!   called a *claim*.
-//!
-//! The last argument of [`Trial::fail`] holds the claims to add to the end of the script.
-//!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject:
-//!
-//! - The student's calls are *custom*: they differ from the assignment's `request_vote(TERM, CANDIDATE)`.
-//! - The run is *aborted*, for example because the nodes print too much. Any step of a trial can return this error.
+//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. For example,
+//! the student's calls may be *custom*: they differ from the assignment's `request_vote(TERM, CANDIDATE)`.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
@@ -21,19 +15,16 @@ use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
 use super::timing::LEADER_WAIT_SECS;
 use super::trial::Trial;
-use crate::exam::student::history::RecordedCall;
+use crate::exam::student::history::{RUN_START, RecordedCall};
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
 
 /// The node that runs the student's file when the other two nodes are stubs.
 pub const STUDENT_NODE: NodeId = NodeId(1);
+/// Commands that replace node_2 and node_3 with *stubs*, which send fixed replies. These stubs deny every vote.
 pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
-/// The number of heartbeats that [`check_after_election`] waits for before it requests votes: two per follower.
-const HEARTBEATS_TO_AWAIT: usize = 4;
 /// The term of the first vote that a check requests.
 const FIRST_TERM: i64 = 5;
-/// An arbitrary high term, for [`inconclusive_if_custom_voting`].
-const HIGH_TERM: i64 = 99;
 
 // Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_VOTE_IN_NEW_TERM: &str = "A vote is valid for one term. In a newer term the node can vote again.
@@ -46,19 +37,23 @@ pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
     let mut trial = check_before_election(world)?;
 
     let since = trial.now();
-    let election_or_abort = wait_for_election(&mut trial, since);
-    if let Ok(Some(own_request)) = &election_or_abort {
-        check_during_election(&mut trial, own_request)?;
-    }
+    let summary = match wait_for_election(&mut trial, since) {
+        Ok(Some(own_request)) => {
+            check_during_election(&mut trial, &own_request)?;
+            "a node votes once per term, and a candidate votes for itself"
+        }
+        // The node starts no election in time.
+        Ok(None) => "a node votes once per term",
+        // The simulator has aborted the run, for example because the node prints too much. The last step starts new
+        // nodes, so it may still find a failure.
+        Err(abort) => {
+            check_after_election(world)?;
+            return Err(abort);
+        }
+    };
 
-    // This step starts new nodes, so it can find a failure even after an abort. Report the abort only if it passes.
     check_after_election(world)?;
-    let election = election_or_abort?;
-
-    match election {
-        Some(_) => Ok("a node votes once per term, and a candidate votes for itself".to_string()),
-        None => Ok("a node votes once per term".to_string()),
-    }
+    Ok(summary.to_string())
 }
 
 /// Checks that a follower grants one vote in each new term. Returns the trial, whose node is still running.
@@ -73,7 +68,7 @@ fn check_before_election(world: &mut World) -> Result<Trial<'_>, CheckError> {
         let new_term_request = ask_student_for_vote(&mut trial, term, NodeId(3))?;
         if !new_term_request.returned_truthy() {
             inconclusive_if_term_not_first(&mut trial)?;
-            let earlier_calls = vec![first_vote.evidence_line(""), rival_request.evidence_line("")];
+            let earlier_calls = vec![first_vote.evidence_line(), rival_request.evidence_line()];
             return fail_for_denied_vote(&mut trial, term, &new_term_request, earlier_calls);
         }
     }
@@ -90,7 +85,7 @@ fn fail_for_denied_vote<T>(
     request: &RecordedCall,
     mut evidence: Vec<EvidenceLine>,
 ) -> Result<T, CheckError> {
-    evidence.push(request.evidence_line("nobody else asks in this term: this must be True"));
+    evidence.push(request.evidence_line_with_remark("nobody else asks in this term: this must be True"));
     let claim = format!("see 1: {} = True", request.request_text());
     let message = format!("{STUDENT_NODE} does not vote in term {term}");
 
@@ -114,6 +109,9 @@ fn check_during_election(trial: &mut Trial, own_request: &RecordedCall) -> Resul
     expect_no_double_vote(trial)?;
     inconclusive_if_unanswered(trial, &rival_request)
 }
+
+/// The number of heartbeats that [`check_after_election`] waits for before it requests votes: two per follower.
+const HEARTBEATS_TO_AWAIT: usize = 4;
 
 /// Lets three nodes elect a leader and exchange a few heartbeats. Then asks each node to vote for another candidate in
 /// the leader's term, and checks that no node votes twice.
@@ -161,7 +159,7 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     let old_term_request = ask_student_for_vote(&mut trial, old_term, NodeId(3))?;
     if old_term_request.returned_truthy() {
         inconclusive_if_term_not_first(&mut trial)?;
-        let evidence = vec![first_vote.evidence_line(""), old_term_request.evidence_line("an older term")];
+        let evidence = vec![first_vote.evidence_line(), old_term_request.evidence_line_with_remark("an older term")];
         let message = format!("{STUDENT_NODE} votes in term {old_term} after term {FIRST_TERM}");
         let claim = format!("never 1: request_vote({old_term}, 3) = True");
         return trial.fail(RULE_REJECT_OLD_TERM, message, evidence, &claim);
@@ -234,12 +232,13 @@ pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<Recorde
 }
 
 /// Makes the check inconclusive if the node seems not to expect the term first, as in `request_vote(CANDIDATE, TERM)`.
-/// It would then misread the check's requests. Its own vote request shows the order, so this waits for an election.
+/// Such a node would misread the check's requests. Waits for an election, because the node's own request shows the
+/// order.
 fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
     // The wait is not needed to reproduce a failure, so leave it out of the script.
     trial.without_recording(|trial| {
         // Ignore an abort during this wait. It must not discard a failure that the caller has already observed.
-        let Ok(Some(own_request)) = wait_for_election(trial, 0.0) else { return Ok(()) };
+        let Ok(Some(own_request)) = wait_for_election(trial, RUN_START) else { return Ok(()) };
         if !may_start_with_term(&own_request.request.params) {
             return own_request.inconclusive_as_custom_call();
         }
@@ -259,17 +258,22 @@ fn may_start_with_term(params: &[Value]) -> bool {
     *first != own_id || *last == Value::Int(own_id)
 }
 
-/// Makes the check inconclusive if the nodes vote in their own way, which the stubs cannot imitate. To find out, sends
-/// a vote request. That changes the node's state, so the check must end afterwards.
-pub fn inconclusive_if_custom_voting(trial: &mut Trial) -> Result<(), CheckError> {
+/// Ends a check with `result`, unless the nodes vote in their own way, which the stubs cannot imitate. In that case the
+/// check is inconclusive.
+///
+/// To find out, this sends a vote request. The caller builds `result` beforehand, so that the request appears in
+/// neither its evidence nor its script.
+pub fn unless_custom_voting<T>(trial: &mut Trial, result: Result<T, CheckError>) -> Result<T, CheckError> {
     if trial.exited_node().is_some() {
-        return Ok(());
+        return result;
     }
 
     // Whether the node grants the vote does not matter. The `?` ends the check if the reply has an unexpected type.
-    ask_student_for_vote(trial, HIGH_TERM, NodeId(2))?;
+    let arbitrary_high_term = 99;
+    ask_student_for_vote(trial, arbitrary_high_term, NodeId(2))?;
 
     // Some nodes send their vote later, in a separate call.
     trial.sleep(1.0)?;
-    trial.inconclusive_if_custom_protocol()
+    trial.inconclusive_if_custom_protocol()?;
+    result
 }

@@ -20,6 +20,8 @@ use raft_lab::wire::fault::Fault;
 
 use super::traceback::PrintedException;
 
+/// The time at which a run starts. "Since `RUN_START`" means "in the whole run".
+pub const RUN_START: f64 = 0.0;
 /// The maximum displayed length of a request or a response.
 const MAX_SHOWN_CHARS: usize = 200;
 /// The number of seconds for which a reply to `is_leader()` stays valid.
@@ -220,6 +222,16 @@ impl History {
         self.peer_calls(time_range).find(|call| call.is_custom())
     }
 
+    /// As in Docker, the host name of a stopped node does not resolve. So an attempt to call that node is recorded as a
+    /// failed lookup, and not as a call.
+    pub fn has_called_stopped_node_since(&self, since: f64) -> bool {
+        self.failed_lookup_times.last().is_some_and(|at| *at >= since)
+    }
+
+    pub fn first_call_to_stopped_node_at(&self) -> Option<f64> {
+        self.failed_lookup_times.first().copied()
+    }
+
     /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply has expired, or if
     /// the node is no longer listening.
     pub fn latest_leader_poll(&self, node: NodeId, now: f64) -> Option<&RecordedCall> {
@@ -260,8 +272,8 @@ impl History {
         self.events.push((at, event));
     }
 
-    /// Records a printed exception. If Python has chained it to the previous one, it replaces that one, which the
-    /// node has handled.
+    /// Records a printed exception. A chained exception was raised while the node handled its previous exception, and
+    /// replaces the previous one in the record.
     pub fn record_exception(&mut self, node: NodeId, at: f64, exception: PrintedException) {
         if exception.is_chained
             && let Some(handled) = self.exceptions.iter().rposition(|recorded| recorded.node == node)

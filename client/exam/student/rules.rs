@@ -18,18 +18,9 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::text::plain;
 use raft_lab::types::NodeId;
 
-use super::history::{Caller, History, LineRef, NodeState, RecordedCall};
+use super::history::{Caller, History, LineRef, NodeState, RUN_START, RecordedCall};
 
-/// The longest heartbeat interval in the assignment's code templates.
-const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
-/// The maximum time that a message is assumed to be in flight.
-const DELIVERY_MARGIN: f64 = 1.0;
-/// The number of most recent client calls that [`History::check_virtual_time_run`] checks.
-const MAX_CHECKED_CLIENT_CALLS: usize = 10;
-/// The maximum number of failed deliveries that the evidence for a violation shows.
-const MAX_SHOWN_DELIVERIES: usize = 4;
-/// Correct nodes exchange a heartbeat or a vote request at least once in this many seconds.
-const MAX_SILENCE: f64 = 25.0;
+pub const NO_REMARK: &str = "";
 
 /// One line of the evidence for a violation, usually a call.
 #[derive(Clone, Debug)]
@@ -44,7 +35,7 @@ pub struct EvidenceLine {
 
 impl EvidenceLine {
     pub fn printed(at: f64, node: NodeId, text: &str) -> EvidenceLine {
-        EvidenceLine { at, text: format!("{node} prints: {}", plain(text)), remark: "", page_line: None }
+        EvidenceLine { at, text: format!("{node} prints: {}", plain(text)), remark: NO_REMARK, page_line: None }
     }
 }
 
@@ -58,7 +49,11 @@ pub struct Violation {
 }
 
 impl RecordedCall {
-    pub fn evidence_line(&self, remark: &'static str) -> EvidenceLine {
+    pub fn evidence_line(&self) -> EvidenceLine {
+        self.evidence_line_with_remark(NO_REMARK)
+    }
+
+    pub fn evidence_line_with_remark(&self, remark: &'static str) -> EvidenceLine {
         EvidenceLine { at: self.at, text: self.to_string(), remark, page_line: Some(self.line_in_lane(self.to)) }
     }
 }
@@ -81,6 +76,9 @@ impl Violation {
         Violation { rule, message, evidence }
     }
 }
+
+/// The number of most recent client calls that [`History::check_virtual_time_run`] checks.
+const MAX_CHECKED_CLIENT_CALLS: usize = 10;
 
 // Whole runs.
 impl History {
@@ -130,7 +128,7 @@ fn parse_vote_request(call: &RecordedCall) -> Option<VoteRequest<'_>> {
         return None;
     }
     let [Value::Int(term), Value::Int(candidate)] = call.request.params[..] else { return None };
-    let candidate = NodeId(u64::try_from(candidate).ok()?);
+    let candidate = u64::try_from(candidate).ok().map(NodeId)?;
 
     // Require the second parameter to be the caller's own ID. This excludes nodes that swap the two parameters, whose
     // terms would be misread. The autograder is exempt, because it requests votes on behalf of other nodes.
@@ -164,7 +162,8 @@ const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two
 impl History {
     /// Detects a node that votes for two candidates in one term. A candidate counts as having voted for itself.
     pub fn check_double_vote(&self, node: NodeId) -> Option<Violation> {
-        let requests: Vec<VoteRequest> = self.calls_since_start(node)?.filter_map(parse_vote_request).collect();
+        let calls = self.calls_since_start(node)?;
+        let requests: Vec<VoteRequest> = calls.filter_map(parse_vote_request).collect();
         let votes_for_others = requests
             .iter()
             .filter(|request| request.call.to == node && request.candidate != node && request.call.returned_truthy());
@@ -192,7 +191,7 @@ impl History {
         let mut calls_between = self.peer_calls(first.call.at..).take_while(|call| call.at < second.call.at);
         if let Some(heartbeat) = calls_between.find(|call| call.to == node && call.request.method == "heartbeat") {
             rule = RULE_KEEP_VOTE;
-            evidence.push((heartbeat, ""));
+            evidence.push((heartbeat, NO_REMARK));
         }
 
         evidence.push((second.call, "the second request must get False"));
@@ -285,6 +284,13 @@ fn check_candidate_votes_for_rival(node: NodeId, vote: &VoteRequest, requests: &
     Some(Violation::new(node, RULE_SELF_VOTE, message, &evidence))
 }
 
+/// The longest heartbeat interval in the assignment's code templates.
+const MAX_HEARTBEAT_INTERVAL: f64 = 5.0;
+/// The maximum time that a message is assumed to be in flight.
+const DELIVERY_MARGIN: f64 = 1.0;
+/// The maximum number of failed deliveries that the evidence for a violation shows.
+const MAX_SHOWN_DELIVERIES: usize = 4;
+
 const RULE_ACK_AFTER_COMMIT: &str =
     "The client gets True only when the entry is committed: when a majority has accepted it.
   Does the result of leader_receive_log() depend on what the followers answered?";
@@ -323,7 +329,8 @@ impl History {
             (RULE_REPLICATE, "no follower accepted the string")
         };
 
-        let mut evidence: Vec<_> = deliveries.into_iter().take(MAX_SHOWN_DELIVERIES).map(|call| (call, "")).collect();
+        let mut evidence: Vec<_> =
+            deliveries.into_iter().take(MAX_SHOWN_DELIVERIES).map(|call| (call, NO_REMARK)).collect();
         evidence.push((append, "this must not be True"));
         Some(Violation::new(leader, rule, format!("the client gets True, although {reason}"), &evidence))
     }
@@ -443,6 +450,8 @@ pub const RULE_RETURN_VALUE: &str = "Each of the assignment's four methods retur
 const RULE_ELECTION_TIMEOUT: &str = "A node that gets no heartbeat for 6 to 10 s starts an election.
   Has a thread died from an exception, or does it wait for something that never comes?";
 
+/// Correct nodes exchange a heartbeat or a vote request at least once in this many seconds.
+const MAX_SILENCE: f64 = 25.0;
 pub const STDLIB_ONLY_HINT: &str = "the assignment forbids modules that are not part of Python";
 
 // Nodes that do not work at all, and warnings.
@@ -459,7 +468,7 @@ impl History {
         let since = *self.started_at.get(&node)?;
         for call in self.calls.iter().filter(|call| call.to == node && call.at >= since) {
             if let Some(message) = call.exception_message() {
-                return Some(Violation::new(node, RULE_RETURN_VALUE, message, &[(call, "")]));
+                return Some(Violation::new(node, RULE_RETURN_VALUE, message, &[(call, NO_REMARK)]));
             }
         }
         None
@@ -474,7 +483,7 @@ impl History {
 
         let since = now - MAX_SILENCE;
         let has_called = self.peer_calls(since..).next().is_some();
-        let has_tried_to_call = self.failed_lookup_times.last().is_some_and(|at| *at >= since);
+        let has_tried_to_call = self.has_called_stopped_node_since(since);
         if has_called || has_tried_to_call || self.last_disruption_at >= since {
             return None;
         }
@@ -515,7 +524,7 @@ impl History {
         if let Some(warning) = &self.unrecorded_traffic_warning {
             return Some(warning.clone());
         }
-        let call = self.peer_calls(0.0..).find(|call| call.is_custom() && call.ended_at.is_some())?;
+        let call = self.peer_calls(RUN_START..).find(|call| call.is_custom() && call.ended_at.is_some())?;
         Some(format!("its nodes use their own calls, like {call} ({})", call.expected_signature()))
     }
 

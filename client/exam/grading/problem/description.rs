@@ -28,6 +28,11 @@ impl Problem {
         Problem { rule, text: text.into(), detail: String::new(), evidence: Vec::from_iter(evidence), node: None }
     }
 
+    pub(super) fn attributed_to(mut self, node: NodeId) -> Problem {
+        self.node = Some(node);
+        self
+    }
+
     pub fn cause(&self) -> Cause<'_> {
         Cause { rule: self.rule, detail: &self.detail }
     }

@@ -1,16 +1,14 @@
-//! Step 3 of the search for a [`Problem`]: the student's nodes have elected a leader, but does it last? The leader must
-//! send heartbeats, they must prevent new elections, and it must not step down without a reason.
+//! Looks for a [`Problem`] with heartbeats: the student's nodes have elected a leader, but does it last? The leader
+//! must send heartbeats, they must prevent new elections, and the leader must not step down without a reason.
 //!
-//! The exam learns who leads from *polls*, regular calls of each node's `is_leader()`. A *stub* stands in for a node,
-//! and sends fixed replies. *Recent* means since the last node start, node stop or injected fault. Times are in
-//! seconds. The argument of `evidence_line` is a remark that the report prints next to the call.
+//! The exam learns who leads from *polls*, regular calls of each node's `is_leader()`. *Recent* means since the last
+//! node start, node stop or injected fault. Times are in seconds.
 
 use raft_lab::types::NodeId;
 
 use super::description::Problem;
-use super::reasons::with_reason_for_missing_call;
 use super::run::{GRACE_PERIOD, MAX_ELECTION_TIMEOUT, MIN_ELECTION_TIMEOUT, POLL_INTERVAL, Run};
-use crate::exam::student::history::{NodeState, RecordedCall};
+use crate::exam::student::history::{NodeState, RUN_START, RecordedCall};
 
 // Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followers every 2 s.
@@ -34,7 +32,8 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
         }
     }
 
-    // A stub starts no election when its heartbeats stop, so also look for a node that is still waiting for one.
+    // A stub (a stand-in for a node, with fixed replies) starts no election when its heartbeats stop. So also look for
+    // a node that is still waiting for a heartbeat.
     for (node, state) in &run.history.nodes {
         if !matches!(state, NodeState::Stopped)
             && let Some(problem) = missing_heartbeat(run, *node, checked_until, MAX_ELECTION_TIMEOUT)
@@ -50,18 +49,18 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
 fn needless_election(run: &Run, request: &RecordedCall) -> Option<Problem> {
     let candidate = request.calling_node()?;
     let poll = run.poll_showing_leader(request.at)?;
-    let request_line = request.evidence_line("a needless election");
+    let request_line = request.evidence_line_with_remark("a needless election");
 
     if poll.to == candidate {
         let text = format!("{candidate} leads, and starts an election");
-        return Some(Problem::new(RULE_STOP_TIMER, text, [poll.evidence_line(""), request_line]));
+        return Some(Problem::new(RULE_STOP_TIMER, text, [poll.evidence_line(), request_line]));
     }
 
     if let Some(heartbeat) = last_heartbeat(run, candidate, request.at) {
         let gap = request.at - heartbeat.at;
         if gap < MIN_ELECTION_TIMEOUT {
             let text = format!("{candidate} starts an election {gap:.1} s after a heartbeat");
-            return Some(Problem::new(RULE_RESET_TIMER, text, [heartbeat.evidence_line(""), request_line]));
+            return Some(Problem::new(RULE_RESET_TIMER, text, [heartbeat.evidence_line(), request_line]));
         }
     }
 
@@ -85,14 +84,17 @@ fn missing_heartbeat(run: &Run, follower: NodeId, at: f64, limit: f64) -> Option
         return None;
     }
 
-    let text = if run.history.peer_calls(0.0..).any(RecordedCall::is_heartbeat) {
+    let text = if run.history.peer_calls(RUN_START..).any(RecordedCall::is_heartbeat) {
         format!("{leader} leads, but {follower} gets no heartbeat for {gap:.0} s")
     } else {
         format!("{leader} leads, but sends no heartbeat")
     };
-    let mut evidence = Vec::from_iter(last_heartbeat.map(|call| call.evidence_line("its last heartbeat")));
-    evidence.push(earlier_poll.evidence_line(""));
-    Some(with_reason_for_missing_call(run, Some(leader), Problem::new(RULE_SEND_HEARTBEATS, text, evidence)))
+    let mut evidence = Vec::new();
+    if let Some(heartbeat) = last_heartbeat {
+        evidence.push(heartbeat.evidence_line_with_remark("its last heartbeat"));
+    }
+    evidence.push(earlier_poll.evidence_line());
+    Some(Problem::new(RULE_SEND_HEARTBEATS, text, evidence).attributed_to(leader).with_reason_for_missing_call(run))
 }
 
 /// Detects that `poll` is a leader's first False, although it has had no reason to step down since its last True.
@@ -108,8 +110,8 @@ fn needless_step_down(run: &Run, poll: &RecordedCall) -> Option<Problem> {
     }
 
     let text = format!("{node} stops leading, although no other node calls it");
-    let mut evidence = vec![leading_poll.evidence_line(""), poll.evidence_line("this must be True")];
-    evidence.extend(run.call_to_itself(RecordedCall::is_heartbeat));
+    let mut evidence = vec![leading_poll.evidence_line(), poll.evidence_line_with_remark("this must be True")];
+    evidence.extend(run.evidence_of_call_to_itself(RecordedCall::is_heartbeat));
     Some(Problem::new(RULE_STABLE_LEADER, text, evidence))
 }
 
@@ -132,6 +134,6 @@ fn had_reason_to_step_down(run: &Run, leading_poll: &RecordedCall, next_poll: &R
 }
 
 fn last_heartbeat<'a>(run: &Run<'a>, follower: NodeId, before: f64) -> Option<&'a RecordedCall> {
-    let heartbeats = run.history.peer_calls(0.0..).filter(|call| call.is_heartbeat() && call.to == follower);
+    let heartbeats = run.history.peer_calls(RUN_START..).filter(|call| call.is_heartbeat() && call.to == follower);
     heartbeats.filter(|call| call.ended_before(before)).last()
 }

@@ -53,6 +53,6 @@ impl Problem {
             // method has returned None, which the server cannot send.
             None => (RULE_RETURN_VALUE, call.request.method.clone()),
         };
-        Some(Problem { rule, text, detail, evidence: vec![call.evidence_line("")], node: Some(call.to) })
+        Some(Problem { rule, text, detail, evidence: vec![call.evidence_line()], node: Some(call.to) })
     }
 }

@@ -1,13 +1,11 @@
-//! Step 1 of the search for a [`Problem`]: do the student's nodes keep running, and do their methods return an answer
-//! in time? If not, the later steps of the protocol cannot work either.
+//! Looks for a [`Problem`] with the basics: do the student's nodes keep running, and do their methods return an answer
+//! in time? If not, elections, heartbeats and replication cannot work either.
 //!
 //! A *poll* is a call of a node's `is_leader()`. *Recent* means since the last node start, node stop or injected fault.
-//! The argument of `evidence_line` is a remark that the report prints next to the call.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 
 use super::description::Problem;
-use super::reasons::with_exception;
 use super::run::{MIN_ELECTION_TIMEOUT, Run};
 use crate::exam::student::history::{Caller, RecordedCall};
 
@@ -21,8 +19,9 @@ const RULE_RETURN_BOOL: &str = "is_leader() returns True or False.
 
 pub fn find_problem(run: &Run) -> Option<Problem> {
     if let Some(node) = run.history.exited_node() {
-        let problem = Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), []);
-        return Some(with_exception(run, Some(node), problem));
+        let no_evidence = [];
+        let problem = Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), no_evidence);
+        return Some(problem.attributed_to(node).with_printed_exception(run));
     }
     if let Some(problem) = string_from_is_leader(run) {
         return Some(problem);
@@ -38,11 +37,11 @@ fn string_from_is_leader(run: &Run) -> Option<Problem> {
     let poll = run.history.calls.iter().find(|call| call.is_leader_poll() && returned_string(call))?;
 
     let text = format!("is_leader() of {} returns a string", poll.to);
-    Some(Problem::new(RULE_RETURN_BOOL, text, [poll.evidence_line("this must be True or False")]))
+    Some(Problem::new(RULE_RETURN_BOOL, text, [poll.evidence_line_with_remark("this must be True or False")]))
 }
 
 /// Finds a poll or a node's call that was answered with an error. Ignores the client's calls, which belong to
-/// step 4, and the vote requests that the exam itself sends.
+/// `replication.rs`, and the vote requests that the exam itself sends.
 fn failed_call(run: &Run) -> Option<Problem> {
     let has_recent_leader = run.has_recent_leader();
     let is_relevant = |call: &RecordedCall| matches!(call.from, Caller::Node(_)) || call.is_leader_poll();
@@ -66,8 +65,8 @@ fn unanswered_call(run: &Run) -> Option<Problem> {
     let text = format!("{caller} calls {method}(), and {callee} does not answer for {seconds:.0} s");
 
     // The evidence is the first two slow calls of the whole run, whether they are recent or not.
-    let evidence = slow_calls.iter().take(2).map(|call| call.evidence_line(""));
-    Some(with_exception(run, Some(callee), Problem::new(RULE_ANSWER_CALLS, text, evidence)))
+    let evidence = slow_calls.iter().take(2).map(|call| call.evidence_line());
+    Some(Problem::new(RULE_ANSWER_CALLS, text, evidence).attributed_to(callee).with_printed_exception(run))
 }
 
 fn is_slow(run: &Run, call: &RecordedCall) -> bool {

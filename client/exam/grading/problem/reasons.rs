@@ -1,13 +1,11 @@
 //! Adds the likely reason to a [`Problem`]. "No vote request reaches another node" does not tell a student where to
 //! look, but an exception that the node has printed does, and so does a wrong address.
-//!
-//! In this file, `node` is the node whose step of the protocol is missing, or `None` if it could be any running node.
 
 use raft_lab::types::NodeId;
 
 use super::description::Problem;
 use super::run::Run;
-use crate::exam::student::history::{Caller, NodeState, RecordedException, UnknownHostLookup};
+use crate::exam::student::history::{Caller, NodeState, RUN_START, RecordedException, UnknownHostLookup};
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::traceback::{PrintedException, is_network_error};
 
@@ -22,21 +20,36 @@ pub const RULE_TOLERATE_CRASHES: &str = "Nodes may go offline at any time, and t
 const RULE_ADDRESSES: &str = "A node reaches the others at http://node_1:1234 to http://node_3:1234.
   Which URL does ServerProxy get?";
 
-/// Extends the problem of a call that `node` has not made by a wrong address or an exception, if there is one.
-pub fn with_reason_for_missing_call(run: &Run, node: Option<NodeId>, mut problem: Problem) -> Problem {
-    // A wrong address explains a network error, but no other exception.
-    let exception = most_serious_exception(run, node);
-    let has_other_exception = exception.is_some_and(|recorded| !is_network_error(recorded.exception.summary()));
-    let wrong_address = if has_other_exception { None } else { describe_wrong_address(run) };
-    let Some(wrong_address) = wrong_address else { return with_exception(run, node, problem) };
+impl Problem {
+    /// For the problem that a call has not been made. Adds a wrong address or an exception, if there is one.
+    pub(super) fn with_reason_for_missing_call(mut self, run: &Run) -> Problem {
+        // A wrong address explains a network error, but no other exception.
+        let exception = most_serious_exception(run, self.node);
+        if exception.is_some_and(|recorded| !is_network_error(recorded.exception.summary())) {
+            return self.with_printed_exception(run);
+        }
+        let Some(wrong_address) = describe_wrong_address(run) else { return self.with_printed_exception(run) };
 
-    problem.node = node;
-    problem.rule = RULE_ADDRESSES;
-    problem.text.push_str(&format!("; {wrong_address}"));
-    if let Some(recorded) = exception {
-        problem.evidence.push(exception_line(recorded));
+        self.rule = RULE_ADDRESSES;
+        self.text.push_str(&format!("; {wrong_address}"));
+        if let Some(recorded) = exception {
+            self.evidence.push(exception_line(recorded));
+        }
+        self
     }
-    problem
+
+    /// If [`most_serious_exception`] finds an exception, adds it to the text and the evidence, and replaces the
+    /// problem's rule by the rule for that exception.
+    pub(super) fn with_printed_exception(mut self, run: &Run) -> Problem {
+        let Some(recorded) = most_serious_exception(run, self.node) else { return self };
+
+        let summary = recorded.exception.summary();
+        self.rule = rule_for_exception(summary);
+        self.text.push_str(&format!("; the code raises {summary}"));
+        self.detail = summary.to_string();
+        self.evidence.push(exception_line(recorded));
+        self
+    }
 }
 
 fn describe_wrong_address(run: &Run) -> Option<String> {
@@ -55,28 +68,15 @@ fn describe_wrong_address(run: &Run) -> Option<String> {
         return Some(warning.clone());
     }
 
-    if history.peer_calls(0.0..).next().is_some() {
+    if history.peer_calls(RUN_START..).next().is_some() {
         return None;
     }
     let call_to_itself = history.calls.iter().find(|call| call.from == Caller::Node(call.to))?;
     Some(format!("{} calls only itself", call_to_itself.to))
 }
 
-/// Attributes the problem to `node`. If [`most_serious_exception`] finds an exception, adds it to the text and the
-/// evidence, and replaces the problem's rule by the rule for that exception.
-pub fn with_exception(run: &Run, node: Option<NodeId>, mut problem: Problem) -> Problem {
-    problem.node = node;
-    let Some(recorded) = most_serious_exception(run, node) else { return problem };
-
-    let summary = recorded.exception.summary();
-    problem.rule = rule_for_exception(summary);
-    problem.text.push_str(&format!("; the code raises {summary}"));
-    problem.detail = summary.to_string();
-    problem.evidence.push(exception_line(recorded));
-    problem
-}
-
-/// Considers only the exceptions that a node has printed since its last start. Ignores caught network errors.
+/// Searches the exceptions of `node`, or of all running nodes if `node` is `None`. Considers only those printed since a
+/// node's last start, and ignores caught network errors.
 fn most_serious_exception<'a>(run: &Run<'a>, node: Option<NodeId>) -> Option<&'a RecordedException> {
     let exceptions = run.history.exceptions.iter().filter(|recorded| match node {
         // This node may have stopped since, because the exception may be the reason why it has exited.

@@ -1,13 +1,12 @@
-//! Step 4 of the search for a [`Problem`]: the student's nodes have a stable leader, but does it replicate?
+//! Looks for a [`Problem`] with replication: the student's nodes have a stable leader, but does it replicate?
 //!
 //! In the assignment, a log entry is a string. The client passes it to the leader's `leader_receive_log()`, the leader
 //! must send it to the followers, and one of them must accept it. *Recent* means since the last node start, node stop
-//! or injected fault. The argument of `evidence_line` is a remark that the report prints next to the call.
+//! or injected fault.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 
 use super::description::Problem;
-use super::reasons::with_reason_for_missing_call;
 use super::run::Run;
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::{RULE_REPLICATE, RULE_RETURN_VALUE};
@@ -29,14 +28,14 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
     let append = run.recent_client_calls().find(|call| is_to_leader(call))?;
     if let Some(MethodResponse::Value(Value::Nil)) = append.response {
         let text = format!("leader_receive_log() of {} returns None", append.to);
-        return Some(Problem::new(RULE_RETURN_VALUE, text, [append.evidence_line("")]));
+        return Some(Problem::new(RULE_RETURN_VALUE, text, [append.evidence_line()]));
     }
 
     let strings: Vec<&str> = run.recent_client_calls().filter_map(RecordedCall::appended_text).collect();
     if !strings.iter().any(|string| run.history.may_have_sent(append.at.., string)) {
         let text = "no call to a follower contains the string";
-        let problem = Problem::new(RULE_REPLICATE, text, [append.evidence_line("")]);
-        return Some(with_reason_for_missing_call(run, Some(append.to), problem));
+        let problem = Problem::new(RULE_REPLICATE, text, [append.evidence_line()]);
+        return Some(problem.attributed_to(append.to).with_reason_for_missing_call(run));
     }
 
     let has_string = |call: &RecordedCall| strings.iter().any(|string| call.contains_text(string));
@@ -45,5 +44,5 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
         return None;
     }
     let refusal = deliveries.first()?;
-    Some(Problem::new(RULE_ACCEPT_STRING, "no follower accepts the string", [refusal.evidence_line("")]))
+    Some(Problem::new(RULE_ACCEPT_STRING, "no follower accepts the string", [refusal.evidence_line()]))
 }

@@ -6,7 +6,7 @@
 
 use raft_lab::types::NodeId;
 
-use crate::exam::student::history::{Caller, History, NodeState, RecordedCall};
+use crate::exam::student::history::{Caller, History, NodeState, RUN_START, RecordedCall};
 use crate::exam::student::rules::EvidenceLine;
 
 /// The assignment's election timeout is 6 to 10 s. The lower bound here is smaller, to allow for a call's duration.
@@ -30,7 +30,7 @@ impl Run<'_> {
     pub fn has_recent_leader(&self) -> bool {
         let has_claimed_leadership =
             self.history.calls.iter().any(|call| call.at >= self.since && call.is_poll_returning_true());
-        has_claimed_leadership && self.history.peer_calls(0.0..).next().is_some()
+        has_claimed_leadership && self.history.peer_calls(RUN_START..).next().is_some()
     }
 
     /// Returns true if the node's latest start was at or before the time `at`, and it has not stopped since.
@@ -42,14 +42,8 @@ impl Run<'_> {
         self.history.started_at.get(&node).is_some_and(|started_at| *started_at <= at)
     }
 
-    /// Returns true if any node has tried to call a stopped node at or after the time `since`. As in Docker, the host
-    /// name of a stopped node does not resolve, so the attempt is recorded as a failed lookup, and not as a call.
-    pub fn has_called_stopped_node(&self, since: f64) -> bool {
-        self.history.failed_lookup_times.last().is_some_and(|at| *at >= since)
-    }
-
     pub fn leader_at(&self, at: f64) -> Option<NodeId> {
-        Some(self.poll_showing_leader(at)?.to)
+        self.poll_showing_leader(at).map(|poll| poll.to)
     }
 
     /// Returns the last recent poll that returned True, if it was at most [`POLL_INTERVAL`] before the time `at`.
@@ -68,9 +62,9 @@ impl Run<'_> {
         self.history.calls.iter().filter(|call| call.from == Caller::Client && call.at >= self.since)
     }
 
-    /// Returns the first call of a node to itself that satisfies `predicate`.
-    pub fn call_to_itself(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<EvidenceLine> {
+    /// Among the calls that satisfy `predicate`, finds the first in which a node calls itself.
+    pub fn evidence_of_call_to_itself(&self, predicate: impl Fn(&RecordedCall) -> bool) -> Option<EvidenceLine> {
         let call = self.history.calls.iter().find(|call| call.from == Caller::Node(call.to) && predicate(call))?;
-        Some(call.evidence_line("to itself"))
+        Some(call.evidence_line_with_remark("to itself"))
     }
 }
