@@ -79,8 +79,8 @@ fn transformed_logs_show_no_violation_for_all_runs() {
 }
 
 /// Concatenates the selected `SAVED_RUNS`, transforms the text, and verifies the result. The checker must tell the runs
-/// apart regardless of their timestamps, by the ids of the data directories. A node prints its id in the START line
-/// of each process.
+/// apart regardless of their timestamps, by the ids of the data directories. Each process of a node prints that id in
+/// its START line.
 fn check_transformation(run_indexes: &[usize], transformation: Transformation, rng: &mut Random) {
     let (label, expected, transform) = transformation;
     let label = format!("runs {run_indexes:?}, {label}");

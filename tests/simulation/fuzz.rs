@@ -72,6 +72,7 @@ fn fuzz_one_node(seed: u64, coverage: &mut Coverage) {
                 if node.raft.log().base() > old_base {
                     coverage.snapshots_taken += 1;
                 }
+                // Skip the rest, which would count the new base as an installed snapshot.
                 continue;
             }
             3..6 => node.delay_syncs(),
@@ -186,7 +187,8 @@ fn message_from_node_2(body: Body) -> Input {
     Input::Message { from: hello(NODE_2, DiskId(2)), message: Message { term: 1, body } }
 }
 
-/// Returns a successful reply to AppendEntries. `round` matters only for reads.
+/// Returns a successful reply to AppendEntries. `round` is a counter that the leader increments for reads
+/// and after some rejections, so it stays 0 here.
 fn ack_from_node_2(index: Index) -> Input {
     message_from_node_2(Body::Matched { index, round: 0 })
 }

@@ -54,7 +54,7 @@ impl World {
     }
 
     /// Simulates the node's check of its snapshot file. The check takes no time, and randomly reports corruption.
-    /// There is no `poll_node` here, because the loop's current iteration is not over yet (`replay.rs`).
+    /// There is no `poll_node` here, because the node's recorded I/O is still being replayed (`replay.rs`).
     pub fn queue_verification_result(&mut self, node_index: usize) {
         let is_corrupt = chance_per_mille(&mut self.rng, self.profile.snapshot_failure_rate);
         let result = if is_corrupt { Err("simulated".into()) } else { Ok(()) };

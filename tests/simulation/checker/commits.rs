@@ -79,8 +79,8 @@ impl Checker {
         self.committed_log.len() as Index + 1
     }
 
-    /// Checks the entries that a COMMIT log line reports. The node is about to apply them, so they must be on its
-    /// disk. It must also have saved their commit in its `committed` file, or have tried to and failed.
+    /// Checks the entries that a COMMIT log line reports. They must be on the node's disk. The node must also have
+    /// saved their commit in its `committed` file, or have tried to and failed.
     pub fn on_commit_line(&mut self, raft: &Raft, span: &Span, disks: &[SimDisk]) -> CheckResult {
         let node = raft.hello().node;
         let disk = disk_of(node, disks);
