@@ -30,7 +30,7 @@ impl Node {
 impl ClusterState {
     /// Returns the message's hash under each permutation.
     pub fn message_hashes(&self, envelope: &Envelope, permutations: &[Permutation], log_output: LogOutput) -> Vec<u64> {
-        // The first leader gives the cluster an id. The nodes can disagree about that id only if the search has
+        // A committed entry gives the cluster an id. The nodes can disagree about that id only if the search has
         // injected a *bug* into them, which is a deliberate violation of a rule of Raft.
         let sender_cluster = if self.bug.is_some() { envelope.hello.cluster } else { None };
         let hash_under = |permutation| hash_message(envelope, sender_cluster, permutation, log_output);

@@ -88,8 +88,8 @@ impl Permutation {
         nodes.fold(0, |bits, id| bits | (1 << self.encode_node(*id)))
     }
 
-    /// The first leader uses its disk id as the *cluster id*, so a cluster id stands for a node. If node_2 was the
-    /// first leader, this returns the new id of node_2. Returns 0 if there is no cluster id, or no node has that disk.
+    /// A leader whose log has no *cluster id* yet proposes its own disk id, so a cluster id stands for a node. Returns
+    /// the new id of that node. Returns 0 if there is no cluster id, or no node has that disk.
     pub fn encode_cluster(&self, cluster: Option<ClusterId>) -> u64 {
         let Some(ClusterId(first_leader_disk)) = cluster else { return 0 };
         let first_leader_index = self.disks.iter().position(|&disk| disk == first_leader_disk);

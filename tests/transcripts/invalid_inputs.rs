@@ -11,7 +11,8 @@ use crate::types::{Command, Entry, EntryId, Hello, NodeId, SnapshotMeta};
 /// Runs the setup commands, and then passes an input from `sender` to node_2. Returns node_2's log lines. Panics if
 /// node_2 sends a message, or changes its term, its leader or its log.
 ///
-/// `make_input` receives the sender's *handshake*: the first line on a connection, with its id and its cluster's.
+/// `make_input` receives the sender's *handshake*: the first line on a connection, which names the sender and its
+/// cluster.
 fn assert_ignored(setup: &[&str], sender: NodeId, make_input: impl FnOnce(Hello) -> Input) -> Vec<String> {
     let mut interpreter = Interpreter::default();
     for command in setup {
