@@ -127,7 +127,7 @@ fn expect_delivery_to_both(
     trial.wait_until(trial.replication_secs(), |trial| follower_without_entry(trial).is_none())?;
     let Some(follower) = follower_without_entry(trial) else { return Ok(()) };
 
-    // The entry may have been sent in a form that the exam cannot recognise, such as Base64.
+    // A call that the assignment does not define may carry the entry in a form that the exam cannot recognise.
     trial.inconclusive_if_entry_encoded(since, entry)?;
 
     let mut evidence = evidence_lines(trial.world.history.peer_calls(since..));

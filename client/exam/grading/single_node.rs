@@ -172,7 +172,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, Check
     let mut trial = start_as_leader(world)?;
     trial.wait_between_heartbeats()?;
 
-    // A `full` stub rejects every entry, as if it had no room left.
+    // A `full` stub rejects every entry.
     trial.execute("play 2 full")?;
     trial.execute("play 3 full")?;
     let Some(client_call) = append_until_taken(&mut trial)? else {
@@ -188,7 +188,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, Check
     };
 
     // The client has got True, and no follower has accepted the entry. There are two excuses. First, the entry may have
-    // been sent in a form that the exam cannot recognise, such as Base64.
+    // been sent in a custom call, in a form that the exam cannot recognise.
     trial.inconclusive_if_entry_encoded(RUN_START, TEST_ENTRY)?;
 
     // Second, if the student's own `heartbeat()` never returns False, the leader need not handle a rejection. That

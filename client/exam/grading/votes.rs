@@ -42,7 +42,7 @@ pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
             check_during_election(&mut trial, &own_request)?;
             "a node votes once per term, and a candidate votes for itself"
         }
-        // The node starts no election in time.
+        // The node has not asked for two votes in time.
         Ok(None) => "a node votes once per term",
         // The simulator has aborted the run, for example because the node prints too much. The last step starts new
         // nodes, so it may still find a failure.

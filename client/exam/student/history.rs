@@ -223,7 +223,7 @@ impl History {
     }
 
     /// As in Docker, the host name of a stopped node does not resolve. So an attempt to call that node is recorded as a
-    /// failed lookup, and not as a call.
+    /// failed lookup, and not as a call. A node behind a cut link counts as stopped too.
     pub fn has_called_stopped_node_since(&self, since: f64) -> bool {
         self.failed_lookup_times.last().is_some_and(|at| *at >= since)
     }

@@ -1,5 +1,5 @@
 //! Looks for the [`Problem`] that keeps the student's nodes from electing a leader. A candidate must request votes, get
-//! one, and then return True from `is_leader()`. Each problem cites one of the rules at the end of this file.
+//! one, and then return True from `is_leader()`.
 //!
 //! Times are in seconds. *Recent* means at or after `run.since`: the last node start, node stop or injected fault.
 
@@ -99,7 +99,6 @@ fn missing_vote_request(run: &Run) -> Option<Problem> {
         // A node has tried to call a stopped node, and then given up.
         (RULE_RETRY_ELECTION, "no vote request reaches a running node")
     } else {
-        // Nothing shows that an election has ever started.
         (RULE_START_ELECTION, "no vote request reaches another node")
     };
     let evidence = last_request.map(|call| call.evidence_line_with_remark("the last request"));
