@@ -39,7 +39,7 @@ impl World {
         self.run_processes(id, deadline, AfterCall::Pause)
     }
 
-    /// Gives the node's processes turns until they have nothing left to do before `deadline`.
+    /// Gives the node's processes turns until they have nothing left to do before `deadline`, or the node must pause.
     ///
     /// A single process advances the clock itself as it fires its timers. Several processes share the clock, so they
     /// run only at the current time, and this function moves the clock from one timer to the next.
@@ -67,7 +67,8 @@ impl World {
         abort_run(format!("{id} is still busy after {LIVELOCK_LIMIT} turns"))
     }
 
-    /// Runs the node's processes one after the other. Returns true if they need another turn before the clock moves on.
+    /// Runs the node's processes one after the other. Returns true if they may need another turn before the clock
+    /// moves on.
     fn give_each_process_a_turn(
         &mut self,
         id: NodeId,
@@ -79,8 +80,8 @@ impl World {
         let may_advance_clock = process_count == 1 && !node.must_pause(after_call);
         let turn_deadline = if may_advance_clock { deadline } else { node.now };
 
-        // If a process exits, the list shrinks, and this loop skips the next process. The result is then true, so the
-        // skipped process gets its turn next time. Both calls ignore an index beyond the end of the list.
+        // If a child process exits, the list shrinks, and this loop skips the next process. The result is then true, so
+        // the skipped process gets its turn next time. Both calls ignore an index beyond the end of the list.
         let mut made_progress = false;
         for index in 0..process_count {
             self.start_turn(id, index, turn_deadline, after_call);
