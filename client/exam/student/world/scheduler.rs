@@ -128,21 +128,21 @@ impl World {
     pub fn run_concurrently(&mut self, nodes: &[NodeId], seconds: f64) -> Result<(), StoryError> {
         // Start a turn on each node that has only one process, so that these nodes run in parallel. A node with several
         // processes needs many turns, and runs afterwards.
-        let mut resumed_nodes = Vec::new();
+        let mut started_turns = Vec::new();
         let mut other_nodes = Vec::new();
         for &id in nodes {
             let node = self.node_or_default(id);
             let deadline = node.now + seconds;
             if node.processes.len() == 1 {
                 self.start_turn(id, MAIN_PROCESS, deadline, AfterCall::Continue);
-                resumed_nodes.push((id, deadline));
+                started_turns.push((id, deadline));
             } else {
                 other_nodes.push((id, deadline));
             }
         }
 
         // Only a node with unread messages runs again here. Otherwise, a newly forked process waits for the next run.
-        for (id, deadline) in resumed_nodes {
+        for (id, deadline) in started_turns {
             self.wait_for_turn_end(id, MAIN_PROCESS)?;
             self.deliver_loopback(id)?;
             if self.node_or_default(id).has_unread_inbox() {
