@@ -98,8 +98,9 @@ pub fn start(
     Ok(ResultCollector { receiver, files: file_progress, finished_count: 0, job_count, progress: ProgressLine::new() })
 }
 
-/// One worker gets a player that is created on this thread, so that a failure to start Python is returned to the
-/// caller. The other workers create their own. The empty paths are placeholders: each job sets the student's file.
+/// Starts the worker threads. The player of one worker is created on this thread, so that a failure to start Python is
+/// returned to the caller. The other workers create their own. The empty paths are placeholders: each job sets the
+/// student's file.
 fn start_workers(queue: Arc<CheckQueue>, python: &Arc<Python>, worker_count: usize) -> Result<(), Failure> {
     let first_player = StudentPlayer::new(python, PathBuf::new())?;
 
@@ -171,8 +172,10 @@ impl CheckQueue {
         if file_index < self.files.len() { Some((file_index, self.checks[check_index])) } else { None }
     }
 
-    /// Runs `check`, provided that the file passes the startup check. Returns up to two outcomes: that of the startup
-    /// check if this job has run it and it was selected or did not pass, and that of `check` if it is another check.
+    /// Runs `check`, provided that the file passes the startup check. Returns up to two outcomes:
+    ///
+    /// - The outcome of the startup check, if this job has run it. A pass is left out if that check was not selected.
+    /// - The outcome of `check`, unless `check` is the startup check.
     fn run_job(&self, file: &QueuedFile, check: &'static Check, player: &mut StudentPlayer) -> Vec<CheckOutcome> {
         // Both `CHECKS` and the selection from it list the startup check first.
         let startup_check = &CHECKS[0];
@@ -206,7 +209,7 @@ impl CheckQueue {
         world.clear();
         let mut result = (check.run)(world);
 
-        // The warning concerns the whole file, so only one check reports it.
+        // The warning about forbidden imports concerns the whole file, so only one check reports it.
         let warning = if check.group == CheckGroup::Startup { world.history.forbidden_imports_warning() } else { None };
 
         if let Err(CheckError::Fail(failure)) = &mut result {

@@ -37,6 +37,7 @@ struct MissingEntry<'a> {
     append: &'a RecordedCall,
     holder: NodeId,
     non_holder: NodeId,
+    /// Helps to choose the rule in [`fail_for_missing_entry`].
     non_holder_has_second_entry: bool,
 }
 
@@ -69,7 +70,7 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
 fn append_test_entries(trial: &mut Trial, leader: NodeId) -> Result<Vec<RecordedCall>, CheckError> {
     let mut appends = Vec::new();
     for text in TEST_ENTRIES {
-        // A string that arrives during a round of empty heartbeats is the subject of the check `mid-round`. Avoid that.
+        // Do not append during a round of empty heartbeats, because the check `mid-round` tests that case.
         trial.wait_until(1.0, |trial| !is_empty_heartbeat_in_flight(trial.world))?;
 
         let append = trial.append_with_retries(leader, text)?;
@@ -82,8 +83,8 @@ fn append_test_entries(trial: &mut Trial, leader: NodeId) -> Result<Vec<Recorded
     Ok(appends)
 }
 
-/// Before the second append, only the first entry can be on its way. So any message whose call lacks that entry counts
-/// as an empty heartbeat, or as the reply to one.
+/// Returns true if a message in flight belongs to a call without the first test entry. Such a call counts as an empty
+/// heartbeat, because this function is used only before the second entry is appended.
 fn is_empty_heartbeat_in_flight(world: &World) -> bool {
     let mut calls_in_flight = world.in_flight.iter().map(|message| &world.history.calls[message.call]);
     calls_in_flight.any(|call| !call.contains_text(TEST_ENTRIES[0]))
@@ -114,9 +115,11 @@ fn find_missing_entry<'a>(
 ) -> Option<MissingEntry<'a>> {
     let [first_entry_holders, second_entry_holders] = holders_by_entry;
 
-    // Suppose that the nodes compress their logs, and the leader still has the latest entry in a variable. The search
-    // then finds the second entry on the leader only, although all logs are complete. To avoid this false failure,
-    // count only holders whose log is known to be plain text, because the search has found the older entry there.
+    // Any holder of the first entry counts. A holder of the second entry counts only if it also holds the first.
+    //
+    // The reason is that a student may store the log in a form that the search cannot read, for example compressed.
+    // The search may then still find the second entry in a variable of the leader, and nowhere else, although all logs
+    // are complete. If it also finds the older entry on a node, that node's log is taken to be plain text.
     let plain_text_nodes = first_entry_holders;
 
     for (append, holders) in appends.iter().zip(holders_by_entry) {
@@ -135,6 +138,8 @@ fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: 
     let text = append.appended_text().unwrap_or_default();
     let leader = append.to;
     let since = appends[0].at;
+
+    // If the nodes send the entry in another form, such as Base64, the calls do not show who has received it.
     trial.inconclusive_if_entry_encoded(since, text)?;
 
     let rule = if non_holder == leader {
@@ -142,7 +147,7 @@ fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: 
     } else if trial.deliveries_since(since, non_holder, text).is_empty() {
         RULE_SEND_EACH_ENTRY
     } else if non_holder_has_second_entry {
-        // The missing entry is therefore the first. It has arrived, so the second has probably overwritten it.
+        // The follower was sent the first entry, but has only the second, which has probably overwritten the first.
         RULE_NO_OVERWRITE
     } else {
         RULE_FOLLOWER_STORES
@@ -160,6 +165,7 @@ fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: 
     evidence.push(search_line(format!("{non_holder} does not have it"), "neither in memory nor in a file"));
 
     let message = format!("the client gets True for \"{text}\"; {holder} keeps it, but {non_holder} does not");
+    // The claims state what should be true. On replay the first one holds, and the second one fails.
     let claims = format!("see {}: has \"{text}\"\nsee {}: has \"{text}\"", holder.0, non_holder.0);
     trial.fail_with_problem(rule, message, evidence, &claims)
 }

@@ -21,7 +21,8 @@ use crate::exam::student::world::World;
 
 /// The node that runs the student's file when the other two nodes are stubs.
 pub const STUDENT_NODE: NodeId = NodeId(1);
-/// Commands that replace node_2 and node_3 with *stubs*, which send fixed replies. These stubs deny every vote.
+/// Commands that replace node_2 and node_3 with *stubs*, which send fixed replies. `play 2 refuses` means: let a stub
+/// play the part of node_2, and deny every vote.
 pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
 /// The term of the first vote that a check requests.
 const FIRST_TERM: i64 = 5;
@@ -44,8 +45,8 @@ pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
         }
         // The node has not asked for two votes in time.
         Ok(None) => "a node votes once per term",
-        // The simulator has aborted the run, for example because the node prints too much. The last step starts new
-        // nodes, so it may still find a failure.
+        // The simulator has aborted the run, for example because the node prints too much. `check_after_election`
+        // starts new nodes, so it may still find a failure.
         Err(abort) => {
             check_after_election(world)?;
             return Err(abort);
@@ -67,7 +68,7 @@ fn check_before_election(world: &mut World) -> Result<Trial<'_>, CheckError> {
     for term in [FIRST_TERM + 1, FIRST_TERM + 2] {
         let new_term_request = ask_student_for_vote(&mut trial, term, NodeId(3))?;
         if !new_term_request.returned_truthy() {
-            inconclusive_if_term_not_first(&mut trial)?;
+            wait_and_check_argument_order(&mut trial)?;
             let earlier_calls = vec![first_vote.evidence_line(), rival_request.evidence_line()];
             return fail_for_denied_vote(&mut trial, term, &new_term_request, earlier_calls);
         }
@@ -89,8 +90,8 @@ fn fail_for_denied_vote<T>(
     let claim = format!("see 1: {} = True", request.request_text());
     let message = format!("{STUDENT_NODE} does not vote in term {term}");
 
-    // If `request_vote()` has raised an exception, cite it. Python's XML-RPC server also reports a returned None as an
-    // error, but that is an ordinary denial.
+    // If `request_vote()` has raised an exception, cite it as the `Problem` behind the failure. A method that returns
+    // Python's None also causes an XML-RPC error, but that is an ordinary denial, so there is nothing to cite.
     let exception = if request.returned_none() { None } else { Problem::of_call(request) };
     trial.fail(RULE_VOTE_IN_NEW_TERM, message, evidence, &claim).map_err(|error| error.with_problem(exception))
 }
@@ -98,7 +99,7 @@ fn fail_for_denied_vote<T>(
 /// Checks that the candidate that has sent `own_request` does not vote for another node in the same term. It cannot win
 /// the election, because both stubs deny their votes.
 fn check_during_election(trial: &mut Trial, own_request: &RecordedCall) -> Result<(), CheckError> {
-    inconclusive_if_term_not_first(trial)?;
+    wait_and_check_argument_order(trial)?;
     let Some(&Value::Int(term)) = own_request.request.params.first() else {
         return own_request.inconclusive_as_custom_call();
     };
@@ -128,6 +129,7 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
         return Ok(());
     }
 
+    // Without the leader's term, this check cannot ask for a second vote in that term.
     let Some(term) = latest_election_term(&trial, leader) else { return Ok(()) };
     let followers = trial.other_nodes(leader);
     let [follower_a, follower_b] = followers[..] else { return Ok(()) };
@@ -158,7 +160,7 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     let old_term = 3;
     let old_term_request = ask_student_for_vote(&mut trial, old_term, NodeId(3))?;
     if old_term_request.returned_truthy() {
-        inconclusive_if_term_not_first(&mut trial)?;
+        wait_and_check_argument_order(&mut trial)?;
         let evidence = vec![first_vote.evidence_line(), old_term_request.evidence_line_with_remark("an older term")];
         let message = format!("{STUDENT_NODE} votes in term {old_term} after term {FIRST_TERM}");
         let claim = format!("never 1: request_vote({old_term}, 3) = True");
@@ -185,8 +187,8 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckE
     trial.inconclusive(reason)
 }
 
-/// Requests a vote from [`STUDENT_NODE`]. If the reply has an unexpected type, such as a string or a list, the check is
-/// inconclusive.
+/// Requests a vote from [`STUDENT_NODE`]. The reply may be a boolean, None, or an integer such as 0 or 1. Any other
+/// value, such as a string or a list, makes the check inconclusive.
 fn ask_student_for_vote(trial: &mut Trial, term: i64, candidate: NodeId) -> Result<RecordedCall, CheckError> {
     let call = trial.request_vote(STUDENT_NODE, term, candidate)?;
     if let Some(MethodResponse::Value(value)) = &call.response
@@ -214,7 +216,7 @@ fn inconclusive_if_unanswered(trial: &Trial, call: &RecordedCall) -> Result<(), 
 
 fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
     let Some(violation) = trial.world.history.check_double_vote(STUDENT_NODE) else { return Ok(()) };
-    inconclusive_if_term_not_first(trial)?;
+    wait_and_check_argument_order(trial)?;
     trial.fail_with_violation(violation)
 }
 
@@ -234,7 +236,7 @@ pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<Recorde
 /// Makes the check inconclusive if the node seems not to expect the term first, as in `request_vote(CANDIDATE, TERM)`.
 /// Such a node would misread the check's requests. Waits for an election, because the node's own request shows the
 /// order.
-fn inconclusive_if_term_not_first(trial: &mut Trial) -> Result<(), CheckError> {
+fn wait_and_check_argument_order(trial: &mut Trial) -> Result<(), CheckError> {
     // The wait is not needed to reproduce a failure, so leave it out of the script.
     trial.without_recording(|trial| {
         // Ignore an abort during this wait. It must not discard a failure that the caller has already observed.
@@ -258,8 +260,8 @@ fn may_start_with_term(params: &[Value]) -> bool {
     *first != own_id || *last == Value::Int(own_id)
 }
 
-/// Ends a check with `result`, unless the nodes vote in their own way, which the stubs cannot imitate. In that case the
-/// check is inconclusive.
+/// Ends a check with `result`, unless the nodes use a voting protocol that the stubs cannot imitate, such as replying
+/// with a string. In that case the check is inconclusive.
 ///
 /// To find out, this sends a vote request. The caller builds `result` beforehand, so that the request appears in
 /// neither its evidence nor its script.

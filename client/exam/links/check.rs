@@ -1,7 +1,8 @@
 //! Scores the solutions that students have sent as links, and formats the results as a table.
 //!
 //! A solution is a *story*: a script of commands for a simulated Raft cluster. The story is encoded in the link's
-//! fragment, the part after `#`. A *level* is a puzzle whose goals the story must reach.
+//! fragment, the part after `#`. A *level* is a puzzle whose goals the story must reach. The score is the number
+//! of *moves*, the commands that count, that the story takes to reach them.
 
 use raft_lab::play::{self, Score};
 
@@ -45,7 +46,7 @@ fn check_submission(Submission { name, fragment }: Submission) -> ResultRow {
 
 /// Returns the text for the result column. An `error` in the story is shown only if the goals have not been reached.
 fn describe_result(score: Option<Score>, error: Option<String>) -> String {
-    // `Score::reached` is the number of *moves*, the commands that count, that it took to reach all goals.
+    // `reached` is the number of moves, or `None` if the story has not reached all goals.
     match (score, error) {
         (Some(score), _) if score.reached.is_some() => score.to_string(),
         (_, Some(error)) => format!("not reached: {error}"),

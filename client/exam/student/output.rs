@@ -1,4 +1,5 @@
 //! Reads the output of a student's Python nodes line by line. This module is for nodes that run in real time.
+//! `virtual_time_output.rs` is its counterpart for nodes whose clocks are simulated.
 //!
 //! Each line goes to a callback, except for stack frames in library code. If a line ends a Python traceback, its
 //! exception is also recorded in the history.
@@ -57,7 +58,7 @@ impl OutputReader {
         let mut pending = Vec::new();
         loop {
             let room = MAX_LINE_BYTES - pending.len();
-            // A read error is treated as the end of the output.
+            // Read up to the next newline, but at most `room` bytes. A read error is treated as the end of the output.
             let _ = source.by_ref().take(room as u64).read_until(b'\n', &mut pending);
             if pending.is_empty() {
                 (self.handler)(node, None);
@@ -105,6 +106,7 @@ mod tests {
         // Each character has 3 bytes, so 666 of them fit into the first part.
         let line = "語".repeat(1000);
         let cut_character = &"語".as_bytes()[..2];
+        // The output ends with a newline, without one, or in the middle of a character.
         for (end, shown_end) in [("\n".as_bytes(), ""), (b"", ""), (cut_character, "\u{fffd}")] {
             let (sender, parts) = channel();
             let reader = OutputReader::new(Box::new(move |_, part| {

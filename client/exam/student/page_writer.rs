@@ -2,13 +2,17 @@
 //! called a *lane*. The submodule `calls` writes the lines for calls, and this file those for all other events.
 //!
 //! A line is a `TapeLine`: a text, and JSON members whose names the page's JavaScript defines. `kind` is the type of
-//! the line, `call` is the text to display, and `words` is a string that the client has appended to the log.
+//! the line. Depending on the kind, the text to display is in `call` or in `text`. `words` is the log entry that a call
+//! carries, or empty.
+//!
+//! The page draws arrows from causes to effects. A cause lists *keys* in the member `shows`, and an effect in `needs`.
+//! A key is a name, such as `start of node_1`, with a range of times. `page/causes.rs` explains when two keys match.
 //!
 //! There are three kinds of time:
 //! - `at` is the time of an event in the history, in seconds since the start of the run.
 //! - The *wall time* is `at` plus the time at which the run started. The page's arrows use it.
 //! - The *line time* is what the page shows. In real time, it is the wall time. In virtual time, each node has its own
-//!   clock, and the line time comes from that clock (see `node_clocks.rs`).
+//!   clock, and that clock's reading takes the place of `at` (`displayed_time` in `node_clocks.rs`).
 
 mod calls;
 
@@ -59,7 +63,7 @@ pub struct PageWriter {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum RepeatKind {
     Call,
-    /// An exception that was returned to the caller as an XML-RPC fault.
+    /// An exception that was returned to the caller as an XML-RPC error. This is not an injected [`Fault`].
     FaultResponse,
     /// An exception in a node's output.
     PrintedException,
@@ -67,8 +71,8 @@ enum RepeatKind {
 
 struct ShownLine {
     text: String,
-    /// The time on the node's own clock.
-    node_seconds: f64,
+    /// The line time, in seconds since the start of the run.
+    displayed_time: f64,
 }
 
 impl PageWriter {
@@ -93,6 +97,7 @@ impl PageWriter {
                     self.push_no_response_line(at, call);
                 }
                 RunEvent::Inactive(node, text) => {
+                    // `text` says for how long the node has called no other node.
                     self.push_line(
                         at,
                         node,
@@ -106,6 +111,7 @@ impl PageWriter {
                 }
                 RunEvent::Started(node) => self.restart_lane(at, node),
                 RunEvent::Stopped(node) => {
+                    // The page shows a stopped node as a lost connection, whose reason is the exit.
                     let error = note::process_exit_error("has exited");
                     self.lines.push(note::node_disconnected(self.line_time(at, node), node, &error));
                 }
@@ -118,12 +124,12 @@ impl PageWriter {
 
     /// Converts a violation to JSON for the page, with references to the first and the last line of its evidence.
     pub fn violation_json(&self, Violation { rule, message, evidence }: &Violation) -> Json {
-        let lines: Vec<&LineRef> = evidence.iter().filter_map(|evidence| evidence.page_line.as_ref()).collect();
+        let lines: Vec<&LineRef> = evidence.iter().filter_map(|item| item.page_line.as_ref()).collect();
         let last_line = lines.last().map(|line| self.line_ref_json(line));
         let earlier_line = if lines.len() > 1 { Some(self.line_ref_json(lines[0])) } else { None };
 
-        // A rule has two lines: a requirement, and a hint in the form of a question. The page uses the first sentence
-        // of the requirement as the title.
+        // A rule's text has two parts: a requirement, and a hint in the form of a question. The page uses the first
+        // sentence of the requirement as the title.
         let (requirement, question) = rule.split_once('\n').unwrap_or((rule, ""));
         let title = requirement.split(". ").next().unwrap_or_default().trim_end_matches('.');
 
@@ -147,8 +153,8 @@ impl PageWriter {
         self.lanes.remove(&node);
         self.last_shown.retain(|(other, _), _| *other != node);
 
-        // The page expects the same members as for the start of a Rust node. Those that do not apply to a student's
-        // node get dummy values. `lab` marks a student's node, `held` means virtual time, and `needs` lists causes.
+        // The page expects the same members as for the start of raft-lab's own node. `lab` marks a student's node, and
+        // `held` means virtual time. The members from `size` to `last` are the same for every student's node.
         let data = members! {
             kind: "start",
             lab: true,
@@ -193,12 +199,12 @@ impl PageWriter {
     fn is_repeat(&self, at: f64, node: NodeId, kind: RepeatKind, text: &str) -> bool {
         let Some(last) = self.last_shown.get(&(node, kind)) else { return false };
         let window = if kind == RepeatKind::Call { REPEATED_CALL_WINDOW } else { REPEATED_EXCEPTION_WINDOW };
-        last.text == text && self.clocks.displayed_time(node, at) < last.node_seconds + window
+        last.text == text && self.clocks.displayed_time(node, at) < last.displayed_time + window
     }
 
     fn remember_shown(&mut self, at: f64, node: NodeId, kind: RepeatKind, text: &str) {
-        let node_seconds = self.clocks.displayed_time(node, at);
-        self.last_shown.insert((node, kind), ShownLine { text: text.to_string(), node_seconds });
+        let displayed_time = self.clocks.displayed_time(node, at);
+        self.last_shown.insert((node, kind), ShownLine { text: text.to_string(), displayed_time });
     }
 
     fn lane_mut(&mut self, node: NodeId) -> &mut Lane {
@@ -206,10 +212,6 @@ impl PageWriter {
     }
 
     /// Returns a key for the `needs` member, which refers to the cause `name` at the time `at`.
-    ///
-    /// A *key* is a name with a range of times. A cause lists keys in the member `shows`, and an effect in `needs`. The
-    /// page draws an arrow between them if the names are equal, and the effect's time is within the cause's range. The
-    /// key for a client's append matches by its name alone.
     fn cause_at(&self, name: &str, at: f64) -> Json {
         let millis = millis_of_day(self.wall_time(at));
         cause_key(name, millis, millis)
@@ -223,7 +225,7 @@ impl PageWriter {
         self.start_time + Duration::from_secs_f64(at)
     }
 
-    /// Only virtual-time nodes have their own clocks, so any clock sample implies virtual time.
+    /// A *sample* is a recorded reading of a node's own clock. Only nodes in virtual time have such a clock.
     fn is_virtual_time(&self) -> bool {
         self.clocks.has_samples()
     }

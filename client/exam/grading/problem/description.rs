@@ -48,6 +48,7 @@ pub struct Cause<'a> {
 /// What a check has observed, and the problem behind it.
 pub struct Explanation<'a> {
     pub observation: &'a str,
+    /// The first step of the protocol that is missing or broken, if one was found.
     pub problem: Option<&'a Problem>,
 }
 

@@ -23,16 +23,16 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
         let problem = Problem::new(RULE_KEEP_RUNNING, format!("{node} exits"), no_evidence);
         return Some(problem.attributed_to(node).with_printed_exception(run));
     }
-    if let Some(problem) = string_from_is_leader(run) {
+    if let Some(problem) = find_poll_returning_string(run) {
         return Some(problem);
     }
-    if let Some(problem) = failed_call(run) {
+    if let Some(problem) = find_failed_call(run) {
         return Some(problem);
     }
-    unanswered_call(run)
+    find_unanswered_call(run)
 }
 
-fn string_from_is_leader(run: &Run) -> Option<Problem> {
+fn find_poll_returning_string(run: &Run) -> Option<Problem> {
     let returned_string = |call: &RecordedCall| matches!(call.response, Some(MethodResponse::Value(Value::Text(_))));
     let poll = run.history.calls.iter().find(|call| call.is_leader_poll() && returned_string(call))?;
 
@@ -42,7 +42,7 @@ fn string_from_is_leader(run: &Run) -> Option<Problem> {
 
 /// Finds a poll or a node's call that was answered with an error. Ignores the client's calls, which belong to
 /// `replication.rs`, and the vote requests that the exam itself sends.
-fn failed_call(run: &Run) -> Option<Problem> {
+fn find_failed_call(run: &Run) -> Option<Problem> {
     let has_recent_leader = run.has_recent_leader();
     let is_relevant = |call: &RecordedCall| matches!(call.from, Caller::Node(_)) || call.is_leader_poll();
     // A failed vote request only denies a vote, so it does no harm once there is a leader.
@@ -51,9 +51,9 @@ fn failed_call(run: &Run) -> Option<Problem> {
     run.history.calls.iter().filter(|call| is_relevant(call) && !is_harmless(call)).find_map(Problem::of_call)
 }
 
-/// Finds a call between running nodes that has waited for an election timeout. A blocked thread also looks like a
-/// timer that does not fire, so this must come before the steps that depend on timers.
-fn unanswered_call(run: &Run) -> Option<Problem> {
+/// Finds a call between running nodes that got no answer for at least [`MIN_ELECTION_TIMEOUT`]. This is checked before
+/// the elections and heartbeats, because there a blocked thread would look like a timer that does not fire.
+fn find_unanswered_call(run: &Run) -> Option<Problem> {
     let slow_calls: Vec<&RecordedCall> = run.history.calls.iter().filter(|call| is_slow(run, call)).collect();
     let waited_until = |call: &RecordedCall| call.at + waiting_time(run, call);
     let recent_call = slow_calls.iter().find(|call| waited_until(call) >= run.since)?;

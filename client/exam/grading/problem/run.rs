@@ -1,7 +1,7 @@
-//! Answers the questions about a run of a student's nodes that several steps of the search for a problem ask.
+//! Queries about a run of a student's nodes. The modules that search for a problem share them.
 //!
 //! The exam learns who leads from *polls*, regular calls of each node's `is_leader()`. A step of the protocol that once
-//! worked may break when a node stops, so most questions concern only *recent* calls, those at or after [`Run::since`].
+//! worked may break when a node stops, so most queries concern only *recent* calls, those at or after [`Run::since`].
 //! Times are in seconds since the start of the run.
 
 use raft_lab::types::NodeId;
@@ -25,8 +25,8 @@ pub struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Returns true if a recent poll has returned True. A node that starts as the leader and calls nobody is no leader,
-    /// so there must also have been a call between two nodes.
+    /// Returns true if a recent poll has returned True, and a node has called another at any time in the run. The
+    /// second condition excludes a program whose `is_leader()` returns True from the start, and that calls nobody.
     pub fn has_recent_leader(&self) -> bool {
         let has_claimed_leadership =
             self.history.calls.iter().any(|call| call.at >= self.since && call.is_poll_returning_true());
@@ -48,10 +48,11 @@ impl Run<'_> {
 
     /// Returns the last recent poll that returned True, if it was at most [`POLL_INTERVAL`] before the time `at`.
     pub fn poll_showing_leader(&self, at: f64) -> Option<&RecordedCall> {
-        let earliest = self.since.max(at - POLL_INTERVAL);
-        let end = self.history.calls.partition_point(|call| call.at < at);
-        let newest_first = self.history.calls[..end].iter().rev();
-        newest_first.take_while(|call| call.at >= earliest).find(|call| call.is_poll_returning_true())
+        let earliest_time = self.since.max(at - POLL_INTERVAL);
+        // The calls are sorted by start time.
+        let end_index = self.history.calls.partition_point(|call| call.at < at);
+        let newest_first = self.history.calls[..end_index].iter().rev();
+        newest_first.take_while(|call| call.at >= earliest_time).find(|call| call.is_poll_returning_true())
     }
 
     pub fn recent_vote_requests(&self) -> impl Iterator<Item = &RecordedCall> {

@@ -86,8 +86,8 @@ pub enum ProcessMessage {
     Idle { now: f64, next_timer: Option<f64>, has_called_peer: bool, made_progress: bool },
     /// Data written to standard output or standard error.
     Output { at: f64, data: Vec<u8> },
-    /// True if the process has printed without flushing, and false once it flushes. In a container, only flushed lines
-    /// appear immediately.
+    /// True if the process has printed without flushing, and false once it flushes. This matters when students run
+    /// their nodes in the lab's containers, where only flushed lines appear immediately.
     OutputBuffered(bool),
     /// The process has tried to reach this host, which is not a node.
     UnknownHost(String),
@@ -97,7 +97,7 @@ pub enum ProcessMessage {
     Listening { port: Port, is_local: bool },
     /// The process no longer listens on this port.
     PortClosed(Port),
-    /// The process has accepted its first connection on port 1234, which the assignment requires.
+    /// The process has accepted its first connection on the assignment's port, 1234.
     Accepted,
     /// The process has opened a connection, but has sent no data yet.
     Connected(Endpoint),
@@ -115,7 +115,8 @@ pub enum ProcessMessage {
     ReapChild(Option<u32>),
     /// The node may be sharing data outside the simulated network, such as through a file. Contains a description.
     UnrecordedTraffic(String),
-    /// The node did something that virtual time does not support. Contains a description.
+    /// The node did something that virtual time does not support, or its message is late, too large or malformed. The
+    /// text completes a sentence that starts with the node's name: "node_1 computes without a pause for 60 s".
     Unsupported(String),
     /// The process has exited.
     Exited,
