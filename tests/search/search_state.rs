@@ -41,7 +41,7 @@ impl Default for Bounds {
     }
 }
 
-/// What stays the same during a search.
+/// The configuration of a search.
 pub struct Problem {
     pub bounds: Bounds,
     pub goal: SearchGoal,
@@ -53,7 +53,9 @@ pub struct Problem {
 #[derive(Clone, Debug)]
 pub struct SearchState {
     pub cluster: ClusterState,
+    /// The leaders and committed entries on the path, for checking the safety properties.
     history: History,
+    /// Which of the printed lines that the goal asks for have appeared on the path.
     goal_progress: GoalProgress,
     // The number of moves of each kind on the path.
     crashes: usize,
@@ -63,6 +65,9 @@ pub struct SearchState {
 
 /// The search visits each state only once, and recognizes it by this hash. States that differ only in the numbering of
 /// the nodes behave alike, so they get the same hash.
+///
+/// The messages are kept apart, so that the search can also skip a state that equals a visited one, except that it has
+/// only some of that state's messages in flight (`bfs.rs`).
 pub struct CanonicalHash {
     /// The hash of everything except the messages in flight.
     pub without_messages: u128,
@@ -81,10 +86,12 @@ impl SearchState {
 
         for (&id, node) in &self.cluster.nodes {
             let Some(raft) = &node.raft else {
+                // The node has crashed.
                 moves.push(Move::Restart(id));
                 continue;
             };
 
+            // `highest_term` limits only elections. A leader's timer sends heartbeats.
             let is_leader = raft.role() == Role::Leader;
             if is_leader || raft.current_term() < bounds.highest_term {
                 moves.push(Move::Timer(id));
@@ -134,8 +141,8 @@ impl SearchState {
         is_goal_reached
     }
 
-    /// Repeats a move that the search has made before, and then drops the messages in flight that are duplicates or can
-    /// no longer have an effect.
+    /// Repeats a move that the search has made before. Then drops the messages in flight that are duplicates or can no
+    /// longer have an effect, as `bfs.rs` did after it first made the move.
     pub fn replay(&mut self, next_move: Move, problem: &Problem) {
         // Ignore the result, because the search checked the goal when it first made this move.
         self.apply_and_check_goal(next_move, &problem.goal);
@@ -148,8 +155,10 @@ impl SearchState {
         let state_hashes = self.hashes_without_messages(problem);
         let min_hash = state_hashes.iter().min().copied().unwrap_or_default();
 
-        // This table has a row for each message, and a column for each permutation.
+        // `log_output` says whether the goal depends on the lines that the nodes print. It is not about the Raft log.
         let log_output = problem.goal.log_output();
+
+        // This table has a row for each message, and a column for each permutation.
         let mut message_table = Vec::with_capacity(self.cluster.in_flight.len());
         for envelope in &self.cluster.in_flight {
             message_table.push(self.cluster.message_hashes(envelope, &problem.permutations, log_output));
@@ -167,7 +176,8 @@ impl SearchState {
         // A new field causes a compile error here, as a reminder to hash it.
         let SearchState { cluster, history, goal_progress, crashes, appends, reads } = self;
 
-        // Pack the three counters into one number. They do not depend on the permutation, so hash them only once.
+        // Pack the three counters into one number, 16 bits apart. They do not depend on the permutation, so hash them
+        // only once.
         let crashes = count_if_limited(*crashes, problem.bounds.crashes);
         let appends = count_if_limited(*appends, problem.bounds.appends);
         let reads = count_if_limited(*reads, problem.bounds.reads);
@@ -180,7 +190,8 @@ impl SearchState {
             let mut path_hasher = counter_hasher;
             path_hasher.add(goal_progress.encode(cluster.nodes.keys(), permutation));
 
-            // Sum the hashes, so that the order of the nodes does not matter.
+            // A node's hash uses the renumbered ids, and is cached. Sum the hashes, because the nodes are still listed
+            // in the order of their old ids, which must not affect the result.
             let mut hash = path_hasher.finish();
             hash = hash.wrapping_add(history.state_hash(&cluster.nodes, permutation));
             for node in cluster.nodes.values() {

@@ -1,4 +1,4 @@
-//! Implements the deliberate bugs that are tagged "Node I/O" in `bugs.rs`.
+//! Implements the deliberate bugs that are tagged "Node I/O" in `bugs.rs`. A `Mutant` names one such bug.
 //!
 //! The simulation records the I/O operations of each iteration of a node's main loop, and performs them afterwards.
 //! These bugs edit the recorded operations in between, so the production loop needs no test hooks.
@@ -17,7 +17,8 @@ use crate::types::{Index, Record, Role};
 
 /// Runs one iteration of the loop with `bug` injected.
 pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskError> {
-    // The two `corrupt_` methods inject the bugs that change the fields of `Raft` (`planted.rs`).
+    // The two `corrupt_` methods inject the bugs that change the fields of `Raft` (`planted.rs`). The first one
+    // returns a part of the state before the iteration, which the second one needs.
     let replica = &mut process.replica;
     let old_raft_state = replica.raft.corrupt_before_iteration(bug, &raft_inputs(&replica.io));
     let store_to_restore = if bug == Mutant::InstallNotLoaded { Some(replica.store.clone()) } else { None };
@@ -32,7 +33,7 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
         edit_step(bug, step, &replica.raft);
     }
 
-    // Put the old state machine back, as if the installed snapshot had not been loaded.
+    // Put the old state machine (`store`) back, as if the installed snapshot had not been loaded.
     if let Some(old_store) = store_to_restore
         && operations.iter().any(installs_snapshot)
     {
@@ -64,11 +65,13 @@ fn edit_step(bug: Mutant, step: &mut [Operation], raft: &Raft) {
         Mutant::SpeaksBeforeSync => move_to_front(step, |operation| matches!(operation, Send { .. })),
         Mutant::CommittedBeforeSync => move_to_front(step, |operation| matches!(operation, SaveCommit(_))),
 
-        // These do not write a vote, do not sync it, and do not save the last committed entry.
-        Mutant::VoteNotWritten if writes_only(step, is_vote) => {
+        // A vote is not written.
+        Mutant::VoteNotWritten if has_write_of(step, is_vote) => {
             skip(step, |operation| matches!(operation, Write { .. }));
         }
-        Mutant::DoubleVoteRestart if writes_only(step, is_vote) => skip(step, |operation| matches!(operation, Sync)),
+        // A vote is written, but not synced.
+        Mutant::DoubleVoteRestart if has_write_of(step, is_vote) => skip(step, |operation| matches!(operation, Sync)),
+        // The last committed entry is not saved.
         Mutant::CommittedNotWritten => skip(step, |operation| matches!(operation, SaveCommit(_))),
 
         Mutant::UnsyncedSelfAck => delay_leader_sync(step, raft.role()),
@@ -78,8 +81,8 @@ fn edit_step(bug: Mutant, step: &mut [Operation], raft: &Raft) {
     }
 }
 
-/// Returns true if the step has a write whose records all satisfy `is_kind`.
-fn writes_only(step: &[Operation], is_kind: fn(&Record) -> bool) -> bool {
+/// Returns true if the step has a write whose records all satisfy `is_kind`. A write without records counts too.
+fn has_write_of(step: &[Operation], is_kind: fn(&Record) -> bool) -> bool {
     step.iter().any(|operation| matches!(operation, Operation::Write { records, .. } if records.iter().all(is_kind)))
 }
 
@@ -99,11 +102,16 @@ fn skip(step: &mut [Operation], is_selected: fn(&Operation) -> bool) {
 
 /// Leaves a leader's new entries unsynced until its next write, although the leader counts them as synced.
 ///
-/// A write starts with `SetSyncStatus`, `Write`, `Wait` and `Sync`. For the leader's entries, this drops the `Sync`.
-/// It also turns each `SetSyncStatus` into a `Sync`, which makes up for the dropped one. That happens in every role,
-/// because the node may no longer be the leader at its next write.
+/// A write of the leader's entries changes as follows, so its only `Sync` covers the *previous* write:
+///
+/// ```text
+/// before: SetSyncStatus, Write, Wait, Sync
+/// after:  Sync,          Write, Wait
+/// ```
+///
+/// `SetSyncStatus` becomes a `Sync` in every role, because the node may no longer be the leader at its next write.
 fn delay_leader_sync(step: &mut [Operation], role: Role) {
-    if role == Role::Leader && writes_only(step, |record| matches!(record, Record::Entry(_))) {
+    if role == Role::Leader && has_write_of(step, |record| matches!(record, Record::Entry(_))) {
         skip(step, |operation| matches!(operation, Operation::Sync));
     }
 
@@ -114,7 +122,7 @@ fn delay_leader_sync(step: &mut [Operation], role: Role) {
     }
 }
 
-/// Puts `wrong_index` into each successful reply to an AppendEntries, which is called `Matched`.
+/// Puts `wrong_index` into each `Matched`, the successful reply to an AppendEntries.
 fn replace_acked_index(step: &mut [Operation], wrong_index: Index) {
     for operation in step {
         let Operation::Send { message, .. } = operation else { continue };
