@@ -11,8 +11,8 @@ use std::process::ExitCode;
 
 use raft_lab::event::paint::is_ansi_terminal;
 
-const EXIT_SUCCESS: u8 = 0;
-const EXIT_FAILURE: u8 = 1;
+pub const EXIT_SUCCESS: u8 = 0;
+pub const EXIT_FAILURE: u8 = 1;
 const EXIT_USAGE: u8 = 2;
 
 /// The reason why a command did not complete.

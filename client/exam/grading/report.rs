@@ -17,6 +17,7 @@ use crate::exam::student::rules::EvidenceLine;
 use crate::stories::link;
 use crate::terminal::container::in_project_container;
 use crate::terminal::options::is_python_file;
+use crate::terminal::output::{EXIT_FAILURE, EXIT_SUCCESS};
 use crate::terminal::shell::{quote_word, quoted_program_name};
 
 /// The command that runs `client play` in the autograder's Docker container, as documented in client/docs/exam.md.
@@ -29,9 +30,6 @@ const MAX_EVIDENCE_WIDTH: usize = 70;
 const MAX_LINE_WIDTH: usize = 80;
 const REMARK_SEPARATOR: &str = "  ◀ ";
 
-const EXIT_SUCCESS: u8 = 0;
-/// A graded check has failed.
-const EXIT_FAILURE: u8 = 1;
 /// No graded check has failed, but one was inconclusive.
 const EXIT_INCONCLUSIVE: u8 = 3;
 
