@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::sync::LazyLock;
 
 use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
@@ -17,7 +18,7 @@ use crate::stories::SCENARIOS;
 #[path = "../../tests/simulation/released.rs"]
 mod released;
 
-const MANUAL: &str = include_str!("../docs/stories.md");
+static MANUAL: LazyLock<String> = LazyLock::new(|| crate::manual::read("client/docs/stories.md"));
 
 /// The stories that run nodes with a deliberate bug. Each tuple contains:
 ///

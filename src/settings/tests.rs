@@ -115,7 +115,7 @@ fn manual_lists_each_setting_with_its_option_and_default() {
             *default += &format!("{separator}in Compose {compose_default}");
         }
     }
-    let page = include_str!("../../client/docs/cluster.md").replace('`', "");
+    let page = crate::test_util::manual::read("client/docs/cluster.md").replace('`', "");
     let rows = page.lines().skip_while(|line| !line.starts_with("| variable | option | default |")).skip(2);
     let rows = rows.take_while(|line| line.starts_with('|')).map(|row| Vec::from_iter(row.split('|').map(str::trim)));
     let actual: BTreeMap<_, _> = rows.map(|cells| (cells[1], (cells[2], cells[3].to_owned()))).collect();

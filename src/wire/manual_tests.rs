@@ -2,13 +2,15 @@
 
 use std::collections::HashSet;
 use std::mem::discriminant;
+use std::sync::LazyLock;
 
 use super::*;
+use crate::test_util::manual;
 use crate::types::Command;
 use crate::wire::client::{Answer, Request};
 use crate::wire::{cluster_id, timers};
 
-const PAGE: &str = include_str!("../../client/docs/protocol.md");
+static PAGE: LazyLock<String> = LazyLock::new(|| manual::read("client/docs/protocol.md"));
 
 /// Returns the lines in the code blocks of `text`, without a direction such as `1→2`.
 fn code_lines(text: &str) -> impl Iterator<Item = &str> {
@@ -89,7 +91,8 @@ fn client_requests_are_valid_and_complete() {
 
 #[test]
 fn readme_quotes_lines_of_this_page() {
-    let quoted = include_str!("../../README.md").lines().filter(|line| line.contains('→') && line.contains(" term="));
+    let readme = manual::read("README.md");
+    let quoted = readme.lines().filter(|line| line.contains('→') && line.contains(" term="));
     let quoted = Vec::from_iter(quoted);
     assert!(!quoted.is_empty(), "README.md shows no message between nodes");
     for line in quoted {

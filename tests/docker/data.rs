@@ -3,10 +3,12 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use crate::cluster::{ComposeCluster, THREE_NODES, compose, docker, run_manual_block, run_ok, wait_for};
+use crate::manual;
 
-const PAGE: &str = include_str!("../../client/docs/data.md");
+static PAGE: LazyLock<String> = LazyLock::new(|| manual::read("client/docs/data.md"));
 
 /// Returns the first code block after `heading`.
 fn code_block(heading: &str) -> &'static str {

@@ -14,6 +14,8 @@
 mod cluster;
 mod data;
 mod image;
+#[path = "../test_util/manual.rs"]
+mod manual;
 mod readme;
 
 use std::fs;
@@ -159,8 +161,8 @@ server.serve_forever()
     let write_result = write_result.and_then(|()| write("broken.py", node_source("True")));
     write_result.unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
 
-    let docs = [include_str!("../../client/docs/exam.md"), include_str!("../../client/docs/teachers.md")];
-    let [exam_commands, teacher_commands] = docs.map(|doc| {
+    let docs = ["client/docs/exam.md", "client/docs/teachers.md"].map(manual::read);
+    let [exam_commands, teacher_commands] = docs.each_ref().map(|doc| {
         doc.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect::<Vec<_>>()
     });
     let ([student_command, build_command, ..], [linux_command]) = (&exam_commands[..], &teacher_commands[..]) else {
@@ -437,7 +439,8 @@ fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     // The manual's commands for five nodes must check and save the log output of all five.
-    let commands = include_str!("../../client/docs/cluster.md").lines().filter(|line| line.contains(" five logs | "));
+    let page = manual::read("client/docs/cluster.md");
+    let commands = page.lines().filter(|line| line.contains(" five logs | "));
     let commands = Vec::from_iter(commands.map(|command| command.trim_end_matches("> five.log")));
     let [report, saved] = [0, 1].map(|index| run_manual_command(commands[index], ""));
     assert!(report.contains(&format!(" lines of {}, ", FIVE_NODES.join(", "))), "{report}");

@@ -4,13 +4,15 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::LazyLock;
 
 use crate::cluster::{
     ComposeCluster, PROJECT, THREE_NODES, build_image, compose_with_default_timers, docker, is_compose_1,
     run_manual_command, run_ok, wait_for,
 };
+use crate::manual;
 
-const README: &str = include_str!("../../README.md");
+static README: LazyLock<String> = LazyLock::new(|| manual::read("README.md"));
 /// The directory in which the commands run, and save their files.
 const WORK_DIR: &str = env!("CARGO_TARGET_TMPDIR");
 /// The number of lines at the top of the README that are visible without scrolling.
@@ -45,8 +47,8 @@ fn run_readme_command(part: &str) -> String {
 }
 
 /// Returns the first command in a code block of `page` that contains `part`.
-fn page_command(page: &'static str, part: &str) -> &'static str {
-    page.lines().find(|line| line.starts_with("docker ") && line.contains(part)).expect(part)
+fn page_command(page: &str, part: &str) -> String {
+    manual::read(page).lines().find(|line| line.starts_with("docker ") && line.contains(part)).expect(part).to_owned()
 }
 
 /// Saves the log output with the README's command. Returns the contents of the file.
@@ -66,7 +68,7 @@ pub fn check_and_save(runs: &[&str]) {
     // Add the Compose labels by hand, to imitate an image built with BuildKit. These tests use the classic builder,
     // which omits them. The manual's command must clear the project label, or `compose up` would show the report.
     let docker_run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
-    let check_file = page_command(include_str!("../../client/docs/verify.md"), "verify run.log");
+    let check_file = page_command("client/docs/verify.md", "verify run.log");
     for report in [live_report, run_manual_command(&check_file.replace("docker run", &docker_run), WORK_DIR)] {
         for run in runs {
             assert!(report.contains(&format!("\nseen      {run}: ")), "no {run} in\n{report}");
@@ -76,12 +78,12 @@ pub fn check_and_save(runs: &[&str]) {
 
 /// Runs the manual's other Docker commands for the file that [`check_and_save`] has written.
 pub fn use_saved_run() {
-    run_manual_command(page_command(include_str!("../../client/docs/log.md"), "--html"), WORK_DIR);
+    run_manual_command(&page_command("client/docs/log.md", "--html"), WORK_DIR);
     let handed_in = Path::new(WORK_DIR).join("handed-in");
     fs::create_dir_all(&handed_in).unwrap();
     fs::copy(Path::new(WORK_DIR).join("run.log"), handed_in.join("Zoë Doe.log")).unwrap();
     fs::write(handed_in.join("wrong.log"), include_str!("../../client/wrong/two-votes.log")).unwrap();
-    let results = run_manual_command(page_command(include_str!("../../client/docs/teachers.md"), "for run"), WORK_DIR);
+    let results = run_manual_command(&page_command("client/docs/teachers.md", "for run"), WORK_DIR);
     let results = Vec::from_iter(results.lines().map(|line| Vec::from_iter(line.split(": ").take(2))));
     assert_eq!(results, [["handed-in/Zoë Doe.log", "PASS"], ["handed-in/wrong.log", "FAIL"]]);
 }
@@ -117,7 +119,8 @@ fn commands_without_docker_append_a_string() {
 
 /// Follows the README's walk-through on a cluster without pre-vote and marks, and then removes the containers.
 pub fn walk_through_works_without_pre_vote(cluster: &ComposeCluster) {
-    let mut settings_examples = include_str!("../../client/docs/cluster.md").split('`');
+    let page = manual::read("client/docs/cluster.md");
+    let mut settings_examples = page.split('`');
     let mut compose_up = compose(settings_examples.find(|code| code.starts_with("PRE_VOTE=off ")).unwrap());
     compose_up.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500").env("MARKS", "off");
     run_ok(compose_up.arg("-d"));

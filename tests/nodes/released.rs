@@ -13,7 +13,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::thread;
 
-use crate::common::{TestCluster, copy_dir};
+use crate::common::{TestCluster, copy_dir, manual};
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -185,7 +185,8 @@ fn disk_lost_during_upgrade_is_detected() {
 /// current version.
 #[test]
 fn release_table_ends_with_current_version() {
-    let rows = include_str!("../README.md").lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
+    let page = manual::read("tests/README.md");
+    let rows = page.lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
     // The columns are the version, the commit and the data format.
     let rows: Vec<Vec<&str>> =
         rows.map_while(|row| Some(row.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect())).collect();
@@ -199,7 +200,7 @@ fn release_table_ends_with_current_version() {
     let [earlier_rows @ .., last_row] = &rows[..] else { panic!("tests/README.md has no table of releases") };
     assert_eq!([last_row[0], last_row[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
     assert!(earlier_rows.iter().all(|row| row[0] != last_row[0]), "an earlier release has the same version");
-    let data_manual = include_str!("../../client/docs/data.md");
+    let data_manual = manual::read("client/docs/data.md");
     assert!(
         data_manual.contains(&format!("\n| {} | ", last_row[2])),
         "client/docs/data.md lacks format {}",

@@ -1,5 +1,7 @@
 //! Helpers for the unit tests in `src`, to list fixtures, scale the number of random cases, and measure CPU time.
 
+pub mod manual;
+
 use std::path::Path;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};

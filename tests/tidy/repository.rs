@@ -1,4 +1,5 @@
-//! Checks the top level of the repository, its dependencies, the length of its files and the names of its threads.
+//! Checks the top level of the repository, its dependencies and build inputs, the length of its files and the names of
+//! its threads.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -50,6 +51,21 @@ fn files_are_short() {
     }
 
     fail_if_any(errors, "These files are too long. Split each into files with a single responsibility.");
+}
+
+#[test]
+fn manual_is_not_compiled_in() {
+    let mut errors = Vec::new();
+    for (path, text) in read_files(&["src", "client", "tests"], &[".rs"]) {
+        for after_macro in text.split("include_str!(").skip(1) {
+            let argument = after_macro.split(')').next().unwrap_or_default();
+            if argument.contains(".md\"") {
+                errors.push(format!("{path}: {argument}"));
+            }
+        }
+    }
+
+    fail_if_any(errors, "Each edit of these pages would recompile the code. Use tests/test_util/manual.rs instead.");
 }
 
 /// Checks that each `thread::Builder` sets a name. That covers all threads, because Clippy rejects other ways to start

@@ -345,7 +345,8 @@ fn split_vote_needs_majority_of_followers() {
 /// Performs an exercise of client/docs/faults.md, with the commands from that page.
 #[test]
 fn exercise_makes_terms_grow() {
-    let (_, rest) = include_str!("../../../client/docs/faults.md").split_once("**See terms grow.**").unwrap();
+    let page = crate::common::manual::read("client/docs/faults.md");
+    let (_, rest) = page.split_once("**See terms grow.**").unwrap();
     let code_spans = Vec::from_iter(rest.split("\n- ").next().unwrap().split('`').skip(1).step_by(2));
     let [setting, cut_off, heal] = code_spans[..] else { panic!("{code_spans:?}") };
     let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], setting.split_once('=').unwrap()]);

@@ -274,7 +274,7 @@ fn ellipses_that_powershell_has_garbled_are_restored() {
 #[test]
 fn log_examples_in_manual_have_valid_marks() {
     let report = assert_report(
-        include_str!("../../../client/docs/log.md"),
+        &crate::common::manual::read("client/docs/log.md"),
         3,
         &["10 lines of node_1, node_2, node_3", " lines from other programs\n"],
     );

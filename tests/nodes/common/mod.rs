@@ -13,6 +13,8 @@ mod connection;
 mod late_lines;
 #[cfg(target_os = "linux")]
 mod linux;
+#[path = "../../test_util/manual.rs"]
+pub mod manual;
 pub mod marks;
 mod output;
 mod ports;
