@@ -20,10 +20,17 @@ use crate::common::{TempDir, binary_path, clean_command};
 /// The command line that runs a story from stdin, written as a JavaScript array.
 const PLAY_ARGUMENTS: &str = "['client', 'play', '--json', '-']";
 
-/// Runs `.ci/playground` in `dir`.
-fn run_build_script(arguments: &[&str], dir: &Path) -> Output {
+/// Returns the command that runs `.ci/playground` in `dir`. It calls bash, because the script is not executable if the
+/// project was unpacked without its permissions.
+fn build_script(dir: &Path) -> Command {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/playground");
-    Command::new(script).args(arguments).current_dir(dir).output().unwrap()
+    let mut command = Command::new("bash");
+    command.arg(script).current_dir(dir);
+    command
+}
+
+fn run_build_script(arguments: &[&str], dir: &Path) -> Output {
+    build_script(dir).args(arguments).output().unwrap()
 }
 
 /// Returns the file named by `PLAYGROUND`, or else builds a new page in `dir`.
@@ -146,8 +153,7 @@ fn build_script_accepts_compiler_with_windows_path() {
     let script_body = format!("case $* in *sysroot*) printf %s '{sysroot}';; *libdir*) echo .;; *) exit 7;; esac");
     fs::write(&compiler, format!("#!/bin/sh\n{script_body}\n")).unwrap();
     fs::set_permissions(&compiler, fs::Permissions::from_mode(0o755)).unwrap();
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/playground");
-    let output = Command::new(script).arg("a.html").current_dir(dir.path()).env("RUSTC", compiler).output().unwrap();
+    let output = build_script(dir.path()).arg("a.html").env("RUSTC", compiler).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stderr.contains("exit status: 7"), "Cargo must accept its configuration and call the compiler: {stderr}");
 }
