@@ -5,9 +5,11 @@
 //!
 //! - `log.txt`: the output of `client log`.
 //! - `lists.txt`: each key with its values.
-//! - `retry.txt`: a request that was already executed, and its reply.
+//! - `retry.txt`: requests that were already executed, each followed by its reply.
 //!
 //! The first release (commit 98df1f8) has additional fixtures, which `src/disk/format_tests.rs` describes.
+
+mod generator;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -53,6 +55,15 @@ fn key_value_lines(cluster: &TestCluster, node: usize) -> Vec<String> {
     keys.map(format_line).collect()
 }
 
+/// Sends a write to the leader until it is confirmed, and returns the reply. Only a write with a session is safe to
+/// repeat.
+fn commit(cluster: &TestCluster, request: &str) -> String {
+    cluster.wait_until(&format!("{request} is confirmed"), || {
+        let reply = cluster.request(cluster.leader()?, request).ok()?.pop()?;
+        reply.starts_with("ok ").then_some(reply)
+    })
+}
+
 fn read_lines(fixture: &Path, name: &str) -> Vec<String> {
     let text = fs::read_to_string(fixture.join(name)).unwrap_or_else(|error| panic!("{name}: {error}"));
     text.lines().map(str::to_owned).collect()
@@ -82,76 +93,20 @@ fn check_fixture_opens_without_loss(fixture: &Path) {
         (1..=3).for_each(|node| cluster.start_node(node));
         cluster.start_first_election();
     }
-    let request_and_reply = read_lines(fixture, "retry.txt");
-    let leader = cluster.wait_for_leader();
-    cluster.wait_until("a retried request gets its original reply", || {
-        (cluster.request(leader, &request_and_reply[0]).ok()? == request_and_reply[1..]).then_some(())
-    });
+    for request_and_reply in read_lines(fixture, "retry.txt").chunks(2) {
+        let [request, original_reply] = request_and_reply else { panic!("retry.txt lacks a reply") };
+        assert_eq!(&commit(&cluster, request), original_reply, "{}: {request}", fixture.display());
+    }
     assert_has_fixture_data(&cluster, fixture, &added_lines);
     cluster.wait_until_all_nodes_trusted();
     cluster.assert_no_violations();
-}
-
-/// Writes sample data to a new cluster, kills all nodes, and saves their data as a fixture. If `lose_disk` is true,
-/// node 3 loses its disk before the save, and rejoins the cluster with the `readmit` command.
-fn create_fixture(fixture: &Path, settings: &[(&str, &str)], lose_disk: bool) {
-    let mut cluster = TestCluster::start_with(3, settings);
-    let session = cluster.request(cluster.wait_for_leader(), "session").unwrap().remove(0).split_off("session ".len());
-    let send_write = |cluster: &TestCluster, request: &str| {
-        cluster.wait_until(request, || {
-            let reply = cluster.request(cluster.leader()?, request).ok()?.pop()?;
-            reply.starts_with("ok ").then_some(reply)
-        })
-    };
-    let mut request_and_reply = String::new();
-    for number in 1..=80 {
-        let request = format!("append {session} {number} \"string {number}, é 猫\"");
-        request_and_reply = format!("{request}\n{}\n", send_write(&cluster, &request));
-    }
-    for request in
-        [r#"put "a" "cat" "dog""#, r#"append-to "a" "mouse""#, r#"put "a b/c" "x" "" "\u{202e}""#, r#"put "empty""#]
-    {
-        send_write(&cluster, request);
-    }
-    if lose_disk {
-        cluster.kill(3);
-        fs::remove_dir_all(cluster.data_dir(3)).unwrap();
-        cluster.start_node(3);
-        send_write(&cluster, "readmit node_3");
-        send_write(&cluster, "append \"after the readmission\"");
-    }
-    let log = cluster.wait_for_equal_logs();
-    let files = [
-        ("log.txt", log.join("\n") + "\n"),
-        ("lists.txt", key_value_lines(&cluster, 1).join("\n") + "\n"),
-        ("retry.txt", request_and_reply),
-    ];
-    for node in 1..=3 {
-        cluster.kill(node);
-        copy_dir(&cluster.data_dir(node), &fixture.join(format!("node_{node}")));
-        fs::remove_file(fixture.join(format!("node_{node}/lock"))).unwrap();
-        shorten_padding(&fixture.join(format!("node_{node}")));
-    }
-    files.iter().for_each(|(name, text)| fs::write(fixture.join(name), text).unwrap());
-}
-
-/// Shortens the zero padding at the end of each log file, to keep the fixture small. The padding can be up to 4 MiB.
-fn shorten_padding(dir: &Path) {
-    for path in fs::read_dir(dir).unwrap().map(|file| file.unwrap().path()) {
-        let mut bytes = fs::read(&path).unwrap();
-        bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).unwrap_or(0) + 100);
-        fs::write(&path, bytes).unwrap();
-    }
 }
 
 /// If `ADD_RELEASED=<commit>` is set, the test first creates the fixtures for that commit as a new release.
 #[test]
 fn data_of_every_release_opens_without_loss() {
     if let Ok(commit) = std::env::var("ADD_RELEASED") {
-        let release_dir = releases_dir().join(commit);
-        create_fixture(&release_dir.join("plain"), &[], false);
-        create_fixture(&release_dir.join("snapshots"), &[("SNAPSHOT_LOG_BYTES", "2000")], false);
-        create_fixture(&release_dir.join("lost-disk"), &[("SNAPSHOT_LOG_BYTES", "2000")], true);
+        generator::create_fixtures(&releases_dir().join(commit));
     }
     let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)).collect();
     assert!(fixtures.len() >= 6, "{fixtures:?}");

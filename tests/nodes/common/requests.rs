@@ -119,15 +119,18 @@ impl TestCluster {
 
     /// Appends a string exactly once, retrying as needed, and returns the id of its entry.
     pub fn append(&self, text: &str) -> EntryId {
-        // The cluster recognizes a retry by its *session* id and its sequence number.
-        let session = self.wait_until("a session is opened", || {
-            self.running_nodes().into_iter().find_map(|node| self.try_open_session(node))
-        });
-
+        let session = self.open_session();
         let sequence_number = 1;
         let request = format!("append {session} {sequence_number} {}", quote(text));
         self.wait_until(&format!("{request} is committed"), || {
             self.running_nodes().into_iter().find_map(|node| self.try_append(node, &request))
+        })
+    }
+
+    /// Returns the id of a new *session*. The cluster recognizes a retry by that id and a sequence number.
+    pub fn open_session(&self) -> String {
+        self.wait_until("a session is opened", || {
+            self.running_nodes().into_iter().find_map(|node| self.try_open_session(node))
         })
     }
 
