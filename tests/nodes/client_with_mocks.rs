@@ -393,11 +393,7 @@ fn node_at_connection_limit_is_not_reported_as_down() {
 #[test]
 fn watch_prints_log_lines_and_reports_lost_node() {
     let line = "12:00:00.002 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1";
-    let mut request_count = 0;
-    let node = MockNode::new(move |_| {
-        request_count += 1;
-        if request_count > 2 { Reply::Hang } else { reply_line(&format!("ok watching node_2\n{line}")) }
-    });
+    let node = MockNode::for_watch(move |_| reply_line(&format!("ok watching node_2\n{line}")));
     // `watch` never exits by itself, so check only the first line of each output stream.
     let mut process = client_command(&[&unused_address(), &node.address], &["watch"])
         .stdout(Stdio::piped())

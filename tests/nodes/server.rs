@@ -403,9 +403,10 @@ fn linearizable_read_does_not_reuse_connection_of_local_read() {
 /// The log has 160 strings of 64 KiB. A response with only the first 8 MiB would look complete.
 #[test]
 fn list_over_size_limit_is_rejected_instead_of_cut_off() {
-    let (value, mut next) = ("x".repeat(65_536), 1);
-    let leader = MockNode::with_status(LEADER_STATUS, move |_| {
-        next += 1;
+    let value = "x".repeat(65_536);
+    let leader = MockNode::with_status(LEADER_STATUS, move |request| {
+        let from = request.split(' ').find_map(|word| word.strip_prefix("from=")).unwrap_or("1");
+        let next = from.parse::<u64>().unwrap() + 1;
         reply_line(&format!("value \"{value}\"\nend-of-values next={next} total=160 changed=4@1 applied=7 heard=0.012"))
     });
     let web =

@@ -162,17 +162,16 @@ fn error_for_list_that_keeps_changing_suggests_pausing_the_writer() {
 
 #[test]
 fn get_log_stops_paging_at_initial_commit_index() {
-    let mut request_count = 0;
-    let node = MockNode::with_status(LEADER_STATUS, move |line| {
-        request_count += 1;
+    let node = MockNode::with_status(LEADER_STATUS, |line| {
         // The commit index grows from 3 to 9 between the pages. The client must not request a third page.
-        match (line, request_count) {
-            ("log", 1) => reply_line("2@1 \"1\"\nend next=3 commit=3"),
-            ("log from=3", 2) => reply_line("3@1 \"2\"\n4@1 \"3\"\nend next=5 commit=9"),
+        match line {
+            "log" => reply_line("2@1 \"1\"\nend next=3 commit=3"),
+            "log from=3" => reply_line("3@1 \"2\"\n4@1 \"3\"\nend next=5 commit=9"),
             _ => Reply::Close,
         }
     });
     assert_success(&run_client(&[&node.address], &["get", "log"]), "\"1\"\n\"2\"\n\"3\"\n");
+    assert_eq!(requests_starting_with(&node, "log"), ["log", "log from=3"]);
 }
 
 #[test]
@@ -241,14 +240,10 @@ fn stale_read_uses_single_node_and_reports_its_name() {
 
 #[test]
 fn stale_read_reports_node_restart_between_pages() {
-    let mut request_count = 0;
-    let node = MockNode::new(move |line| match line {
-        "status" => reply_line(FOLLOWER_STATUS),
-        _ => {
-            request_count += 1;
-            // The commit index drops to 0 in the second page, which reveals a restart.
-            reply_line(if request_count == 1 { "2@1 \"a\"\nend next=3 commit=5" } else { "end next=3 commit=0" })
-        }
+    let node = MockNode::with_status(FOLLOWER_STATUS, |line| match line {
+        "log local" => reply_line("2@1 \"a\"\nend next=3 commit=5"),
+        // The commit index drops to 0 in the second page, which reveals a restart.
+        _ => reply_line("end next=3 commit=0"),
     });
     let output = run_client(&[&node.address], &["log", "--stale"]);
     assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(1), "2@1 \"a\"\n"));

@@ -140,7 +140,7 @@ fn client_skips_frozen_first_node() {
 
 #[test]
 fn watch_omits_heartbeats_with_flag() {
-    let node = MockNode::new(|_| {
+    let node = MockNode::for_watch(|_| {
         reply_line(
             "ok watching node_1\n12:00:00.001 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3\n\
              12:00:00.002 node_1 t1  LEADER    COMMIT     2@1 \"x\"",

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::{binary_path, clean_command, free_port, shorten_client_path, unescape_paths};
+use super::{Connection, binary_path, clean_command, free_port, shorten_client_path, unescape_paths};
 
 /// The reply to the request `session`, with which the client gets an id for its writes. It includes the newline.
 pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
@@ -44,8 +44,12 @@ pub fn reply_line(text: &str) -> Reply {
 
 /// A mock node that records each request line and passes it to a handler.
 ///
-/// The `disk` request, which asks for the duration of the current disk sync, bypasses the handler and is not recorded.
-/// The client sends it only in some runs, depending on timing, so recording it would make tests flaky.
+/// The client sends three requests in the background, as often as its timing requires. They must not change the state
+/// of a handler:
+///
+/// - `disk`, which asks for the duration of the current disk sync, never reaches the handler, and is not recorded.
+/// - `watch`, which the web server repeats, reaches only the handler of [`MockNode::for_watch`].
+/// - `status` is answered by [`MockNode::with_status`]. A handler of [`MockNode::new`] must answer it itself.
 pub struct MockNode {
     pub address: String,
     requests: Arc<Mutex<Vec<String>>>,
@@ -53,7 +57,16 @@ pub struct MockNode {
 }
 
 impl MockNode {
-    pub fn new(handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
+    pub fn new(mut handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
+        MockNode::start(move |line| if line.starts_with("watch") { Reply::Close } else { handler(line) })
+    }
+
+    /// Like [`MockNode::new`], but the handler also gets `watch`. It is an `Fn`, so that it cannot count reconnects.
+    pub fn for_watch(handler: impl Fn(&str) -> Reply + Send + 'static) -> MockNode {
+        MockNode::start(handler)
+    }
+
+    fn start(handler: impl FnMut(&str) -> Reply + Send + 'static) -> MockNode {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let node = MockNode { address, requests: Arc::default(), is_dropped: Arc::default() };
@@ -231,4 +244,23 @@ fn assert_exit_code_and_stderr(output: &Output, code: i32, parts: &[&str]) {
     for part in parts {
         assert!(stderr.contains(part), "{part:?} is not in {stderr}");
     }
+}
+
+#[test]
+fn background_requests_do_not_reach_the_handler() {
+    let mut handled = Vec::new();
+    let node = MockNode::with_status(LEADER_STATUS, move |line| {
+        handled.push(line.to_string());
+        reply_line(&handled.join(", "))
+    });
+    let reply_to = |request| {
+        let mut connection = Connection::open(node.address.parse().unwrap()).unwrap();
+        connection.send(request).unwrap();
+        connection.read_line().unwrap()
+    };
+
+    for request in ["status", "disk", "watch", "watch past marks"] {
+        reply_to(request);
+    }
+    assert_eq!(reply_to("get \"ü\""), "get \"ü\"");
 }

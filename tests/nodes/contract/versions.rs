@@ -58,7 +58,7 @@ fn client_works_with_nodes_of_first_release() {
 #[test]
 fn watch_works_with_nodes_of_first_two_releases() {
     for supported_request in ["watch", "watch past"] {
-        let node = MockNode::new(move |line| match line.strip_prefix(supported_request).unwrap_or_default() {
+        let node = MockNode::for_watch(move |line| match line.strip_prefix(supported_request).unwrap_or_default() {
             "" => reply_line(WATCH_REPLY),
             rest => reply_line(&format!("error bad-request watch: expected the end of the line, found {rest:?}")),
         });
