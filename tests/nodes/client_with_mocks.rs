@@ -3,11 +3,13 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::Duration;
 
 use crate::common::client_harness::*;
+use crate::common::wait_until;
 
 #[test]
 fn client_reaches_leader_at_configured_address() {
@@ -18,7 +20,9 @@ fn client_reaches_leader_at_configured_address() {
         // cluster's own network.
         _ => reply_line("redirect node_2 node_2.invalid:1234"),
     });
-    let output = run_client(&[&follower.address, &leader.address], &["append", "SET 5", "say \"x\""]);
+    // List all three nodes. With fewer, the client asks the follower for a redirect if the leader's status is late.
+    let addresses = [follower.address.as_str(), &leader.address, &unused_address()];
+    let output = run_client(&addresses, &["append", "SET 5", "say \"x\""]);
     assert_success(&output, "ok 2@1 \"SET 5\"\nok 3@1 \"say \\\"x\\\"\"\n");
     let expected_requests = [r#"append 4-00000000000000aa 1 "SET 5""#, r#"append 4-00000000000000aa 2 "say \"x\"""#];
     assert_eq!(leader.append_requests(), expected_requests);
@@ -58,10 +62,15 @@ fn append_waits_for_election_and_retries() {
 
 #[test]
 fn append_fails_over_from_silent_node_with_same_sequence_number() {
-    let silent_leader = MockNode::with_status(LEADER_STATUS, |line| {
+    let silent_leader = Arc::new(MockNode::with_status(LEADER_STATUS, |line| {
         if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { Reply::Hang }
+    }));
+    let first_node = silent_leader.clone();
+    let leader = MockNode::new(move |line| {
+        // Without this wait, the client would start with this node whenever the first node's status is late.
+        wait_until("the first node has the append", || first_node.append_requests(), |appends| !appends.is_empty());
+        reply_line(if line == "status" { LEADER_STATUS } else { "ok 2@1" })
     });
-    let leader = mock_leader();
     assert_success(&run_client(&[&silent_leader.address, &leader.address], &["append", "x"]), "ok 2@1 \"x\"\n");
     assert_eq!(silent_leader.append_requests(), leader.append_requests());
 }

@@ -3,11 +3,12 @@
 
 use std::io::{Read, Write};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::thread;
 
-use crate::common::TestCluster;
 use crate::common::client_harness::*;
 use crate::common::web::WebServer;
+use crate::common::{TestCluster, wait_until};
 
 /// The last two fields of a read reply. `applied` is the node's applied index. `heard` is the number of seconds since
 /// the node last had contact with a leader or a majority.
@@ -192,9 +193,9 @@ fn keys_reports_empty_store() {
     assert_eq!(utf8(&output.stderr), "-- there are no keys yet\n");
 }
 
-/// Returns a mock node that serves key `a` from its local copy, in two pages, and redirects all other requests.
-fn node_with_local_copy(status: &'static str, freshness: &'static str) -> MockNode {
-    MockNode::new(move |line| match line {
+/// Answers like a node that serves key `a` from its local copy, in two pages, and redirects all other requests.
+fn serve_local_copy(line: &str, status: &str, freshness: &str) -> Reply {
+    match line {
         "status" => reply_line(status),
         r#"get "a" local"# => {
             reply_line(&format!("value \"old\"\nend-of-values next=2 total=2 changed=4@1 {freshness}"))
@@ -203,15 +204,18 @@ fn node_with_local_copy(status: &'static str, freshness: &'static str) -> MockNo
             reply_line(&format!("value \"too\"\nend-of-values next=3 total=2 changed=4@1 {freshness}"))
         }
         _ => reply_line("redirect node_1 node_1.invalid:1234"),
-    })
+    }
 }
 
 #[test]
 fn stale_read_uses_single_node_and_reports_its_name() {
-    let (follower, leader) = (
-        node_with_local_copy(FOLLOWER_STATUS, "applied=5 heard=never"),
-        node_with_local_copy(LEADER_STATUS, "applied=7 heard=0.012"),
-    );
+    let follower = Arc::new(MockNode::new(|line| serve_local_copy(line, FOLLOWER_STATUS, "applied=5 heard=never")));
+    let first_node = follower.clone();
+    let leader = MockNode::new(move |line| {
+        // Without this wait, the client would select the leader whenever the follower's status is late.
+        wait_until("the read has started", || requests_starting_with(&first_node, "get"), |reads| !reads.is_empty());
+        serve_local_copy(line, LEADER_STATUS, "applied=7 heard=0.012")
+    });
     let (unused, other_unused) = (unused_address(), unused_address());
     let addresses = [unused.as_str(), &follower.address, &leader.address];
     let output = run_client(&addresses, &["get", "a", "--stale"]);
