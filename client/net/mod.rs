@@ -27,5 +27,7 @@ mod stream;
 pub mod temp_dir;
 pub mod thread;
 pub mod throttle;
+#[cfg(test)]
+mod timeout_tests;
 mod write_errors;
 pub mod writer;

@@ -152,42 +152,16 @@ fn client_reports_unknown_outcome_if_session_expires_after_send() {
     assert_failure(&output, 1, &["not confirmed: \"x\" (it may still be committed)", "client log"]);
 }
 
+/// `client/net/timeout_tests.rs` has the cases in which a node receives the append.
 #[test]
-fn timeout_error_states_whether_append_may_still_commit() {
+fn timeout_error_states_that_unsent_appends_are_not_written() {
     let output = run_client(
         &[&unused_address(), &unused_address(), &unused_address()],
-        &["--timeout", CLOSED_PORT_TIMEOUT, "append", "x", "y"],
+        &["--timeout", GIVE_UP_TIMEOUT, "append", "x", "y"],
     );
     let expected_parts =
         ["\"x\" and 1 more (no node accepted them", "connection refused", "help: no node is reachable"];
     assert_gave_up(&output, &expected_parts);
-    for (answer, expected) in [
-        ("error no-leader an election is on", "\"x\" (no node accepted it, so it is not in the log)"),
-        ("unknown 3@1 node_1 is no longer the leader", "\"x\" (it may still be committed)"),
-    ] {
-        // After its answer, the mock reports that there is no leader, so the client stops retrying. Otherwise a retry
-        // could be in flight at the timeout, and the client would report an unknown outcome for either answer.
-        let mut status = LEADER_STATUS.to_string();
-        let node = MockNode::new(move |line| match line {
-            "status" => reply_line(&status),
-            "session" => Reply::Text(SESSION_REPLY.to_string()),
-            _ => {
-                status = LEADER_STATUS.replace("role=leader", "role=follower").replace("leader=node_1", "leader=none");
-                reply_line(answer)
-            }
-        });
-        assert_gave_up(&run_client(&[&node.address], &["--timeout", "0.5", "append", "x"]), &[expected]);
-    }
-    let silent_leader = MockNode::with_status(LEADER_STATUS, |line| {
-        if line == "session" { Reply::Text(SESSION_REPLY.to_string()) } else { Reply::Hang }
-    });
-    let output = run_client(&[&silent_leader.address], &["--timeout", "0.5", "append", "x"]);
-    let unconfirmed = "is the leader, but has not confirmed the request; it may lack a majority";
-    assert_gave_up(
-        &output,
-        &["\"x\" (it may still be committed)", "within 0.5 s", "node_1 at 127.0.0.1:", unconfirmed],
-    );
-    assert!(!utf8(&output.stderr).contains("no leader"), "{output:?}");
 }
 
 #[test]
@@ -315,11 +289,8 @@ fn log_command_with_node_flag_reads_local_copy() {
          -- it is at least 4 entries behind: index 7 is committed\n";
     assert_eq!(utf8(&output.stderr), expected_stderr);
     let dead_node_output =
-        run_client(&[&unused_address(), &node.address], &["--timeout", CLOSED_PORT_TIMEOUT, "log", "--node", "1"]);
-    assert_gave_up(
-        &dead_node_output,
-        &[&format!("did not answer within {CLOSED_PORT_TIMEOUT} s"), "connection refused"],
-    );
+        run_client(&[&unused_address(), &node.address], &["--timeout", GIVE_UP_TIMEOUT, "log", "--node", "1"]);
+    assert_gave_up(&dead_node_output, &[&format!("did not answer within {GIVE_UP_TIMEOUT} s"), "connection refused"]);
 }
 
 #[test]
@@ -389,8 +360,8 @@ fn status_fails_but_prints_rows_if_all_nodes_are_down() {
 #[test]
 fn node_at_connection_limit_is_not_reported_as_down() {
     let saturated_node = MockNode::new(|_| reply_line("error too-many-connections all places are taken"));
-    for arguments in [&["log", "--node", "1"][..], &["get", "a", "--stale"], &["append", "x", "--node", "1"]] {
-        let output = run_client(&[&saturated_node.address], &[&["--timeout", "0.5"], arguments].concat());
+    let commands = [&["log", "--node", "1"][..], &["get", "a", "--stale"], &["append", "x", "--node", "1"]];
+    for output in run_until_timeout(&[&saturated_node.address], &commands) {
         assert_gave_up(&output, &["help: too many clients are connected"]);
         assert!(!utf8(&output.stderr).contains("start"), "{output:?}");
     }

@@ -57,7 +57,10 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     );
     // Kill the other follower (node 1 or 2), so that a commit needs node_3. The append must then fail.
     cluster.kill(3 - leader);
-    let output = client_harness::run_client(&[&cluster.peer_list()], &["--timeout", "2", "append", "on one node"]);
+    let output = client_harness::run_client(
+        &[&cluster.peer_list()],
+        &["--timeout", client_harness::GIVE_UP_TIMEOUT, "append", "on one node"],
+    );
     assert_eq!(output.status.code(), Some(1), "{}\n{}", client_harness::utf8(&output.stdout), cluster.recent_output());
     cluster.flush_log_lines();
     assert_eq!(cluster.log_lines_with(3, "has a conflicting log").len(), 1, "{}", cluster.recent_output());

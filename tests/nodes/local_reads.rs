@@ -149,11 +149,8 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
         let response = web.get(1, "/keys/a").expect_status(503);
         assert!(response.error().starts_with(&format!("node_1 is not ready: {reason}; ")), "{}", response.error());
     }
-    for target_flags in [&["--stale"][..], &["--node", "1"]] {
-        let output = run_client_on(
-            &cluster,
-            &[&["--timeout", client_harness::CLOSED_PORT_TIMEOUT, "log"], target_flags].concat(),
-        );
+    let commands = [&["log", "--stale"][..], &["log", "--node", "1"]];
+    for output in client_harness::run_until_timeout(&[&cluster.peer_list()], &commands) {
         client_harness::assert_gave_up(
             &output,
             &[
@@ -240,7 +237,7 @@ fn reading_conflicting_log_requires_node_flag() {
     client_harness::assert_success(&run_client_on(&cluster, &["log", "--stale"]), &(old_log + &added_line));
     (2..=3).for_each(|node| cluster.kill(node));
     client_harness::assert_gave_up(
-        &run_client_on(&cluster, &["--timeout", "2", "log", "--stale"]),
+        &run_client_on(&cluster, &["--timeout", client_harness::GIVE_UP_TIMEOUT, "log", "--stale"]),
         &["conflicts with the leader's; use --node"],
     );
 }

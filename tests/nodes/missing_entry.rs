@@ -199,7 +199,7 @@ fn deleting_committed_file_abandons_missing_entry() {
     assert!(reports_missing_entry(&cluster, 1));
     let output = client_harness::run_client(
         &[&cluster.peer_list()],
-        &["--timeout", client_harness::CLOSED_PORT_TIMEOUT, "append", "x"],
+        &["--timeout", client_harness::GIVE_UP_TIMEOUT, "append", "x"],
     );
     client_harness::assert_gave_up(&output, &["help: node_1 is missing a committed entry", "start node_3"]);
     cluster.kill(1);

@@ -11,7 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::client_harness::{
-    CLOSED_PORT_TIMEOUT, FOLLOWER_STATUS, LEADER_STATUS, MockNode, reply_line, unused_address,
+    FOLLOWER_STATUS, GIVE_UP_TIMEOUT, LEADER_STATUS, MockNode, reply_line, unused_address,
 };
 use crate::common::prerequisites::require_program;
 use crate::common::web::json::Json;
@@ -219,7 +219,7 @@ fn any_node_has_value(cluster: &TestCluster, key: usize) -> bool {
 fn error_503_states_whether_write_may_still_commit() {
     let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
-    let web = WebServer::start(&cluster, &["--timeout", "1"]);
+    let web = WebServer::start(&cluster, &["--timeout", GIVE_UP_TIMEOUT]);
     let followers = cluster.other_nodes(leader);
     let assert_refused = |node: usize, path: &str, reason: &str, may_still_commit: bool| {
         let response = web.post(node, path, r#"{"type":"APPEND","value":"dog"}"#).expect_status(503);
@@ -234,6 +234,8 @@ fn error_503_states_whether_write_may_still_commit() {
         assert!(!response.error().contains(" --"), "the error mentions a command-line flag: {}", response.body);
     };
     assert_refused(followers[0], "/keys/a?only=node", &format!("is not the leader (node_{leader} is)"), false);
+    // The leader must not step down before the write arrives.
+    assert_eq!(cluster.inject_fault(leader, "timer off").unwrap(), "ok fault");
     for node in &followers {
         #[cfg(unix)]
         cluster.pause(*node);
@@ -247,6 +249,7 @@ fn error_503_states_whether_write_may_still_commit() {
     // The leader accepts the write, but cannot reach a majority.
     assert_refused(followers[0], "/keys/a", "may still be committed", true);
     followers.iter().for_each(|node| cluster.kill(*node));
+    assert_eq!(cluster.inject_fault(leader, "timer on").unwrap(), "ok fault");
     cluster.wait_until("the leader steps down", || (cluster.status(leader)?.leader.is_none()).then_some(()));
     assert_refused(leader, "/keys/a", "", false);
     let read_response = web.get(leader, "/keys").expect_status(200);
@@ -256,7 +259,6 @@ fn error_503_states_whether_write_may_still_commit() {
         "expected the time since the node stepped down: {}",
         read_response.head
     );
-    let web = if cfg!(windows) { WebServer::start(&cluster, &["--timeout", CLOSED_PORT_TIMEOUT]) } else { web };
     let response = web.get(followers[1], "/keys/a").expect_status(503);
     assert_eq!(json_member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
     assert_eq!(response.header("Retry-After").as_deref(), Some("1"));

@@ -121,8 +121,12 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
 fn failed_append_lists_paused_and_untrusted_nodes() {
     let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
     cluster.wait_until_all_nodes_trusted();
-    let try_append =
-        |cluster: &TestCluster| client_harness::run_client(&[&cluster.peer_list()], &["--timeout=2", "append", "x"]);
+    let try_append = |cluster: &TestCluster| {
+        client_harness::run_client(
+            &[&cluster.peer_list()],
+            &["--timeout", client_harness::GIVE_UP_TIMEOUT, "append", "x"],
+        )
+    };
     [2, 3].into_iter().for_each(|node| cluster.pause(node));
     client_harness::assert_gave_up(&try_append(&cluster), &["If node_2 and node_3 are paused, "]);
 

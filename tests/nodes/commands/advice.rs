@@ -1,7 +1,7 @@
 //! Tests that the client's hints fit the addresses that the user has given.
 
 use crate::common::client_harness::{
-    FOLLOWER_STATUS, LEADER_STATUS, MockNode, reply_line, run_client, unused_address, utf8,
+    FOLLOWER_STATUS, LEADER_STATUS, MockNode, reply_line, run_client, run_until_timeout, unused_address, utf8,
 };
 
 #[test]
@@ -24,8 +24,8 @@ fn other_service_is_not_reported_as_missing_majority() {
     let services =
         ["HTTP/1.1 400 Bad Request\r", "\0\x01binary"].map(|reply| MockNode::new(move |_| reply_line(reply)));
     let addresses = [&*services[0].address, &services[1].address];
-    for command in [&["status"][..], &["append", "x"], &["log", "--stale"], &["heal"], &["split-vote"]] {
-        let output = run_client(&addresses, &[&["--timeout", "1"], command].concat());
+    let commands = [&["status"][..], &["append", "x"], &["log", "--stale"], &["heal"], &["split-vote"]];
+    for output in run_until_timeout(&addresses, &commands) {
         let text = [utf8(&output.stdout), utf8(&output.stderr)].concat();
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(text.contains("another service answers: \"HTTP/1.1 400"), "{text}");

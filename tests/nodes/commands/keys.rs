@@ -92,8 +92,10 @@ fn failed_put_reports_whether_it_may_still_commit() {
     });
     let output = run_client(&[&node.address], &["put", "a b", "x"]);
     assert_failure(&output, 1, &["not confirmed: put \"a b\" \"x\" (it may still be committed)", "client get 'a b'"]);
-    let rejecting_node = mock_leader_with(|_| reply_line("error no-leader an election is on"));
-    let output = run_client(&[&rejecting_node.address], &["--timeout", "0.5", "put", "a", "x"]);
+
+    // The client sends no write to a node without a leader, so none can be unanswered at the timeout.
+    let leaderless = MockNode::new(|_| reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none")));
+    let output = run_client(&[&leaderless.address], &["--timeout", "0.5", "put", "a", "x"]);
     assert_gave_up(&output, &["not written: put \"a\" \"x\" (no node accepted it, so it is not in the log)"]);
 }
 
@@ -155,9 +157,9 @@ fn error_for_list_that_keeps_changing_suggests_pausing_the_writer() {
         let next = if line.contains("from=2") { 3 } else { 2 };
         reply_line(&format!("value \"ü\"\nend-of-values next={next} total=2 changed={next}@1 {FRESHNESS_FIELDS}"))
     });
-    let output = run_client(&[&node.address], &["get", "a", "--timeout", "1"]);
+    let output = run_client(&[&node.address], &["get", "a", "--timeout", GIVE_UP_TIMEOUT]);
     assert_failure(&output, 1, &["changes faster than it can be read\nhelp: pause the clients that write"]);
-    let web = WebServer::start_for_cluster(&node.address, 1, &["--timeout", "1"]);
+    let web = WebServer::start_for_cluster(&node.address, 1, &["--timeout", GIVE_UP_TIMEOUT]);
     assert!(web.get(1, "/keys/a").expect_status(503).error().contains("help: pause the clients that write"));
 }
 
@@ -231,14 +233,10 @@ fn stale_read_uses_single_node_and_reports_its_name() {
     assert_eq!(utf8(&output.stderr), expected_note);
     let output = run_client(&addresses, &["--timeout=0.5", "get", "a", "--node=3"]);
     assert_gave_up(&output, &["did not answer within 0.5 s"]);
-    let output = run_client(&[addresses[0], &other_unused], &["--timeout", CLOSED_PORT_TIMEOUT, "keys", "--stale"]);
+    let output = run_client(&[addresses[0], &other_unused], &["--timeout", GIVE_UP_TIMEOUT, "keys", "--stale"]);
     assert_gave_up(
         &output,
-        &[
-            &format!("no node answered within {CLOSED_PORT_TIMEOUT} s"),
-            "connection refused",
-            "help: one node is enough",
-        ],
+        &[&format!("no node answered within {GIVE_UP_TIMEOUT} s"), "connection refused", "help: one node is enough"],
     );
 }
 
@@ -299,7 +297,7 @@ fn readmit_distinguishes_trusted_from_disconnected_node() {
         &run_client(&addresses, &["readmit", "2"]),
         "ok node_2 is trusted already: there is nothing to do\n",
     );
-    let output = run_client(&addresses, &["--timeout", "1", "readmit", "3"]);
+    let output = run_client(&addresses, &["--timeout", GIVE_UP_TIMEOUT, "readmit", "3"]);
     assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(1), ""));
     let stderr_lines: Vec<&str> = utf8(&output.stderr).lines().collect();
     assert_eq!(stderr_lines.len(), 3, "{stderr_lines:?}");

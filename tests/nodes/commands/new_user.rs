@@ -282,7 +282,7 @@ fn node_name_comes_from_status_not_address_order() {
     let (node_2, unreachable) =
         (MockNode::new(|_| reply_line(&FOLLOWER_STATUS.replace("leader=node_1", "leader=none"))), unused_address());
     let addresses = [node_2.address.as_str(), &unreachable];
-    let output = run_client(&addresses, &["--timeout", CLOSED_PORT_TIMEOUT, "append", "x"]);
+    let output = run_client(&addresses, &["--timeout", GIVE_UP_TIMEOUT, "append", "x"]);
     assert_gave_up(
         &output,
         &[&format!("node_2 at {}", node_2.address), &format!("  {unreachable}: connection refused")],

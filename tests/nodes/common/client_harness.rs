@@ -25,9 +25,13 @@ pub const FOLLOWER_STATUS: &str = "status node=node_2 role=follower term=3 leade
     peers=node_1:up,node_3:down progress=none heard=0.300 size=3 uptime=2.0 syncs=4 sent=9 \
     untrusted=none entries=0 entries-per-second=931 sent-bytes=0 queue=0";
 
-/// The client's `--timeout`, in seconds, for tests that expect "connection refused". It must exceed the 2 s that
-/// Windows takes to refuse a connection.
-pub const CLOSED_PORT_TIMEOUT: &str = "3.5";
+/// The client's `--timeout`, in seconds, for tests in which it gives up, and reports what the nodes have answered. A
+/// single stall of the client cannot use it up, because the client does not count a stall of 1.5 s or more. It also
+/// exceeds the 2 s that Windows takes to refuse a connection.
+///
+/// If the error depends on whether a retry is unanswered at the end, no timeout is safe. Test that in virtual time, as
+/// `client/net/timeout_tests.rs` does.
+pub const GIVE_UP_TIMEOUT: &str = "3.5";
 
 /// A mock node's reaction to a request.
 pub enum Reply {
@@ -171,6 +175,17 @@ pub fn client_command(addresses: &[&str], arguments: &[&str]) -> Command {
 
 pub fn run_client(addresses: &[&str], arguments: &[&str]) -> Output {
     client_command(addresses, arguments).output().unwrap()
+}
+
+/// Runs each command with [`GIVE_UP_TIMEOUT`]. They run at the same time, so that the test waits only once.
+pub fn run_until_timeout(addresses: &[&str], commands: &[&[&str]]) -> Vec<Output> {
+    let mut children = Vec::new();
+    for arguments in commands {
+        let mut command = client_command(addresses, &["--timeout", GIVE_UP_TIMEOUT]);
+        command.args(*arguments).stdout(Stdio::piped()).stderr(Stdio::piped());
+        children.push(command.spawn().unwrap());
+    }
+    children.into_iter().map(|child| child.wait_with_output().unwrap()).collect()
 }
 
 pub fn utf8(bytes: &[u8]) -> &str {

@@ -182,7 +182,7 @@ fn diagnostic_and_fault_commands_keep_their_interface() {
 
     let history_path = dir.path().join("history").display().to_string();
     let workload =
-        ["--clients", "2", "--size", "10", "--pipeline", "1", "--reads", "50", "--key", "k", "--seconds", "1"];
+        ["--clients", "2", "--size", "10", "--pipeline", "1", "--reads", "50", "--key", "k", "--seconds", "60"];
     let json = expect_exit(
         0,
         make_client(&[&["bench", "--json", "--count", "200", "--history", &history_path], &workload[..]].concat()),
