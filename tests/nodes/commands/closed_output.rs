@@ -1,7 +1,6 @@
 //! Tests that a command's verdict does not depend on whether its output is read, as in `client verify run.log | head`.
 
 use std::fs::{self, File};
-use std::io;
 use std::process::{Output, Stdio};
 
 use super::new_user::unwritable_streams;
@@ -18,10 +17,6 @@ fn run(dir: &TempDir, addresses: &[&str], arguments: &str, input: &str, stdout: 
     let mut command = client_command(addresses, &Vec::from_iter(arguments.split(' ')));
     command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     command.current_dir(dir.path()).stdin(File::open(path).unwrap()).stdout(stdout).output().unwrap()
-}
-
-fn closed_pipe() -> Stdio {
-    io::pipe().unwrap().1.into()
 }
 
 /// Asserts the exit code, and that standard error contains `error`. If that is empty, standard error must be too.

@@ -87,9 +87,7 @@ fn append_reports_committed_count_when_stdout_is_closed() {
         let node = mock_leader();
         std::fs::write(&path, "line\n".repeat(line_count)).unwrap();
         let mut command = client_command(&[&node.address], &["append", "-"]);
-        let (reader, closed_pipe) = std::io::pipe().unwrap();
-        drop(reader);
-        let output = command.stdin(File::open(&path).unwrap()).stdout(closed_pipe).output().unwrap();
+        let output = command.stdin(File::open(&path).unwrap()).stdout(closed_pipe()).output().unwrap();
         let sent = node.append_requests().len();
         let expected = format!("committed, but not printed: {sent}, through {}@1{suffix}\n", sent + 1);
         assert!(utf8(&output.stderr).ends_with(&expected), "{expected}{output:?}");

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
-use super::{Connection, binary_path, clean_command, free_port, shorten_client_path, unescape_paths};
+use super::{Connection, binary_path, clean_command, free_port, shorten_client_path, unescape_paths, wait_until};
 
 /// The reply to the request `session`, with which the client gets an id for its writes. It includes the newline.
 pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
@@ -186,6 +186,15 @@ pub fn run_until_timeout(addresses: &[&str], commands: &[&[&str]]) -> Vec<Output
         children.push(command.spawn().unwrap());
     }
     children.into_iter().map(|child| child.wait_with_output().unwrap()).collect()
+}
+
+/// Returns a pipe that nobody reads.
+pub fn closed_pipe() -> Stdio {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    drop(reader);
+    // A child that another test is just starting has a copy of the reader until it executes its program.
+    wait_until("the pipe is closed", || writer.write(b"\n").is_err(), |is_closed| *is_closed);
+    writer.into()
 }
 
 pub fn utf8(bytes: &[u8]) -> &str {
