@@ -152,7 +152,7 @@ fn node_reports_removing_files_of_older_backup() {
 /// must still detect the duplicate, because each process keeps replacing the other's connection.
 #[test]
 fn leader_reports_two_processes_with_copied_directory() {
-    let cluster = TestCluster::start_with(3, &TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     cluster.wait_until_all_nodes_trusted();
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;

@@ -26,7 +26,7 @@ fn last_line_index(cluster: &TestCluster, node: usize, part: &str) -> usize {
 
 #[test]
 fn delay_preserves_order_and_affects_only_one_peer() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     let [delayed_follower, normal_follower] = cluster.other_nodes(leader)[..] else { panic!() };
     inject(&cluster, leader, &format!("delay {delayed_follower} 700ms"));
@@ -222,7 +222,7 @@ fn held_vote_survives_reconnection_of_candidate() {
 /// The node must log a fault, and reply to the fault command, before the fault takes effect.
 #[test]
 fn fault_is_logged_before_its_effect() {
-    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let follower = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.append("heard");
     cluster.wait_for_equal_logs();

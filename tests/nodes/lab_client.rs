@@ -78,7 +78,7 @@ fn wait_for_log_strings(cluster: &TestCluster) -> Vec<String> {
 
 #[test]
 fn xml_rpc_calls_return_true_only_on_leader() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     for node in 1..=3 {
         let expected = if node == leader { "200 1" } else { "200 0" };

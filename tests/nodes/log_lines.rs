@@ -136,7 +136,7 @@ fn logged_time_since_last_heartbeat_matches_timestamps() {
 
 #[test]
 fn frequent_reads_do_not_flood_log_output() {
-    let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     let mut client = cluster.connect_or_fail(leader);
     for _ in 0..200 {
@@ -149,7 +149,7 @@ fn frequent_reads_do_not_flood_log_output() {
 
 #[test]
 fn retried_append_is_logged_once_with_both_entry_ids() {
-    let mut cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     cluster.wait_for_equal_logs();
     let session = cluster.request(leader, "session").unwrap()[0].rsplit(' ').next().unwrap().to_string();

@@ -2,13 +2,14 @@
 //! counters, not timings. To print the numbers, run:
 //! `cargo test --test nodes resource_usage -- --include-ignored --nocapture`.
 
+use std::time::Duration;
 #[cfg(target_os = "linux")]
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt};
 
 use crate::common::TestCluster;
 #[cfg(target_os = "linux")]
 use crate::common::proc_status_value;
-use raft_lab::event::{Event, EventKind};
+use raft_lab::event::EventKind;
 use raft_lab::wire::client::NodeStatus;
 
 /// The election timeout is long enough to avoid unplanned elections.
@@ -107,7 +108,7 @@ fn snapshot_write_amplification_is_bounded() {
 #[test]
 fn smallest_snapshot_threshold_does_not_snapshot_every_entry() {
     const STRING_COUNT: usize = 24;
-    let cluster = TestCluster::start_with(5, &[("SNAPSHOT_LOG_BYTES", "256"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let cluster = TestCluster::start_with_fixed_leader(5, &[("SNAPSHOT_LOG_BYTES", "256")]);
     let leader = cluster.wait_for_leader();
     (0..STRING_COUNT).for_each(|number| _ = cluster.append(&number.to_string()));
     cluster.wait_for_equal_logs();
@@ -222,57 +223,52 @@ fn long_strings_are_not_duplicated_in_memory() {
 #[test]
 fn idle_cluster_sends_only_heartbeats_and_replies() {
     const HEARTBEATS: usize = 20;
-    let cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     cluster.append("only");
-    // Repeat the measurement if an election interrupts it. An election can happen if a busy machine stalls a process
-    // for seconds.
-    for _ in 0..5 {
-        let leader = cluster.wait_for_leader();
-        cluster.wait_for_equal_logs();
-        cluster.flush_log_lines();
-        let election_count = cluster.leaders_by_term().len();
-        let is_sent = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
-        let is_received = |event: &Event| matches!(event.fact, EventKind::HeartbeatReceived { .. });
-        let logged_heartbeats =
-            || [1, 2, 3].map(|node| cluster.count_events(node, if node == leader { is_sent } else { is_received }));
+    let leader = cluster.wait_for_leader();
+    cluster.wait_for_equal_logs();
+    cluster.flush_log_lines();
+    let heartbeat_times = |node| -> Vec<Duration> {
+        let heartbeats = cluster.events(node).into_iter().filter(|event| event.fact.is_heartbeat());
+        heartbeats.map(|event| event.at).collect()
+    };
+    let logged_heartbeats = || [1, 2, 3].map(|node| heartbeat_times(node).len());
 
-        // Heartbeats continue during a status request, which can be slow on a busy machine. So count them before and
-        // after each request. The outer interval gives an upper bound for the messages, and the inner one a lower
-        // bound.
-        let outer_start = logged_heartbeats();
-        let statuses_before = statuses(&cluster);
-        cluster.flush_log_lines();
-        let inner_start = logged_heartbeats();
-        let inner_end = cluster.wait_until("enough heartbeats are logged", || {
-            Some(logged_heartbeats()).filter(|counts| counts[leader - 1] >= inner_start[leader - 1] + HEARTBEATS)
-        });
-        let statuses_after = statuses(&cluster);
-        cluster.flush_log_lines();
-        let outer_end = logged_heartbeats();
-        if cluster.leaders_by_term().len() != election_count {
-            continue;
-        }
-        for node in 1..=3 {
-            let messages = statuses_after[node - 1].sent - statuses_before[node - 1].sent;
-            let min_heartbeats = (inner_end[node - 1] - inner_start[node - 1]) as u64;
-            let max_heartbeats = (outer_end[node - 1] - outer_start[node - 1]) as u64;
-            let peers = if node == leader { 2 } else { 1 };
-            let summary = format!("node_{node}: {messages} messages, {min_heartbeats} to {max_heartbeats} heartbeats");
-            println!("{summary}");
-            // The bounds allow for heartbeats that a node has logged but not yet sent, or the other way round.
-            let expected = peers * min_heartbeats.saturating_sub(2)..=peers * (max_heartbeats + 1);
-            assert!(expected.contains(&messages), "{summary}\n{}", cluster.recent_output());
-        }
-        return cluster.assert_no_violations();
+    // Heartbeats continue during a status request, which can be slow on a busy machine. So count them before and after
+    // each request. The outer interval gives an upper bound for the messages, and the inner one a lower bound.
+    let outer_start = logged_heartbeats();
+    let statuses_before = statuses(&cluster);
+    cluster.flush_log_lines();
+    let inner_start = logged_heartbeats();
+    let inner_end = cluster.wait_until("enough heartbeats are logged", || {
+        Some(logged_heartbeats()).filter(|counts| counts[leader - 1] >= inner_start[leader - 1] + HEARTBEATS)
+    });
+    let statuses_after = statuses(&cluster);
+    cluster.flush_log_lines();
+    let outer_end = logged_heartbeats();
+
+    for node in 1..=3 {
+        // A follower sends one reply to all heartbeats that it handles in one step. Their lines have the same time.
+        let mut step_times = heartbeat_times(node)[inner_start[node - 1]..inner_end[node - 1]].to_vec();
+        step_times.dedup();
+
+        let messages = statuses_after[node - 1].sent - statuses_before[node - 1].sent;
+        let min_heartbeats = step_times.len() as u64;
+        let max_heartbeats = (outer_end[node - 1] - outer_start[node - 1]) as u64;
+        let peers = if node == leader { 2 } else { 1 };
+        let summary = format!("node_{node}: {messages} messages, {min_heartbeats} to {max_heartbeats} heartbeats");
+        println!("{summary}");
+        // The bounds allow for heartbeats that a node has logged but not yet sent, or the other way round.
+        let expected = peers * min_heartbeats.saturating_sub(2)..=peers * (max_heartbeats + 1);
+        assert!(expected.contains(&messages), "{summary}\n{}", cluster.recent_output());
     }
-    cluster.fail("an election interrupted every attempt");
+    cluster.assert_no_violations();
 }
 
 #[test]
 fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
     const RESTARTS: u64 = 8;
-    // An election would change the counts, so the timeout is longer than the test.
-    let mut cluster = TestCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "20000-25000")]);
+    let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     cluster.append("only");
     cluster.wait_for_equal_logs();

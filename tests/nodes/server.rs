@@ -25,8 +25,7 @@ use crate::common::{
 #[ignore = "needs curl"]
 fn example_requests_from_assignment_succeed_with_curl() {
     require_program("curl");
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let web = WebServer::start(&cluster, &["--timeout", "20"]);
     let curl = |arguments: &[&str]| {
         let output =
@@ -98,8 +97,7 @@ fn slow_request_head_times_out_with_408() {
 /// so on.
 #[test]
 fn each_port_serves_its_node_and_validates_requests() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let addresses = [3, 2, 1].map(|node| cluster.address(node).to_string()).join(",");
     let web = WebServer::start_for_cluster(&addresses, 3, &["--host", "Lab.example,other"]);
     for node in 1..=3 {

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::common::sample::multibyte_text;
-use crate::common::{TEST_TIMEOUT, TestCluster};
+use crate::common::{SLOW_TIMERS, TEST_TIMEOUT, TestCluster};
 use raft_lab::event::EventKind;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::verify::logs::LogReader;
@@ -115,7 +115,7 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
 
 #[test]
 fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
-    let mut cluster = TestCluster::new_stopped(3, &[]);
+    let mut cluster = TestCluster::new_stopped(3, &SLOW_TIMERS);
     // All three nodes write to one pipe, as they would to a shared terminal.
     let (reader, writer) = io::pipe()?;
     for node in 1..=3 {
@@ -124,6 +124,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
         cluster.start_node_with(node, command);
     }
     drop(writer);
+    cluster.start_first_election();
     let leader = cluster.wait_for_leader();
     // Fill the pipe, which the test does not read yet, with long log lines. The nodes must keep sending heartbeats.
     for number in 0..60 {
@@ -131,7 +132,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     }
     let terms: Vec<_> = (1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect();
     // Leave the output blocked for longer than the election timeout. No node may exit or change its term.
-    thread::sleep(Duration::from_millis(1500));
+    thread::sleep(Duration::from_millis(2500));
     (1..=3).for_each(|node| assert_eq!(cluster.take_exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
     assert_eq!((1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 

@@ -8,16 +8,13 @@ use std::process::Stdio;
 
 use raft_lab::text::plain;
 
-use crate::common::{TempDir, TestCluster, client_harness, free_port};
-
-/// Long timers, which make unplanned elections unlikely. Such an election would change the term and the leader.
-const STABLE_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
+use crate::common::{SLOW_TIMERS, TempDir, TestCluster, client_harness, free_port};
 
 /// The duplicate process has its own data directory, and so its own disk id. The leader therefore sees two disk ids for
 /// one node id.
 #[test]
 fn leader_reports_two_processes_with_same_node_id() {
-    let cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.append("a");
     cluster.wait_until_all_nodes_trusted();
     let leader = cluster.wait_for_leader();
@@ -43,7 +40,7 @@ fn leader_reports_two_processes_with_same_node_id() {
 
 #[test]
 fn node_started_from_another_working_directory_names_its_data_directory() {
-    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
     cluster.wait_until_all_nodes_trusted();
     let (follower, working_dir) = (cluster.wait_for_leader() % 3 + 1, TempDir::new());
     cluster.kill(follower);
@@ -59,7 +56,7 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
 
 #[test]
 fn different_cluster_sizes_are_named_in_the_log_output_and_by_status() {
-    let mut cluster = TestCluster::new_stopped(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::new_stopped(3, &SLOW_TIMERS);
     let mut command = cluster.node_command(1);
     command.env("PEERS", format!("1={}", cluster.address(1)));
     cluster.start_node_with(1, command);
@@ -77,7 +74,7 @@ fn different_cluster_sizes_are_named_in_the_log_output_and_by_status() {
 /// advise the user to restore an old data directory.
 #[test]
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
-    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.append("a");
     cluster.wait_until_all_nodes_trusted();
     let survivor = cluster.wait_for_leader();
@@ -119,7 +116,7 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
 #[test]
 #[cfg(unix)] // signals
 fn failed_append_lists_paused_and_untrusted_nodes() {
-    let mut cluster = TestCluster::start_with(3, &STABLE_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_until_all_nodes_trusted();
     let try_append = |cluster: &TestCluster| {
         client_harness::run_client(

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use crate::common::{SLOW_TIMERS, TempDir, TestCluster, VERY_SLOW_TIMERS, binary_path};
+use crate::common::{TempDir, TestCluster, binary_path};
 
 fn run_bench(addresses: &str, arguments: &[&str]) -> Output {
     let output = Command::new(binary_path("client"))
@@ -20,8 +20,7 @@ fn utf8(bytes: &[u8]) -> &str {
 
 #[test]
 fn bench_counts_writes_and_records_history() {
-    let (cluster, dir) = (TestCluster::start_with(3, &SLOW_TIMERS), TempDir::new());
-    cluster.wait_for_leader();
+    let (cluster, dir) = (TestCluster::start_with_fixed_leader(3, &[]), TempDir::new());
     let arguments = ["--clients", "4", "--count", "400", "--pipeline", "8", "--seconds", "60", "--size", "100"];
     let output = run_bench(&cluster.peer_list(), &arguments);
     let (stdout, stderr) = (utf8(&output.stdout), utf8(&output.stderr));
@@ -87,7 +86,7 @@ fn bench_rejects_invalid_arguments() {
 
 #[test]
 fn bench_finds_leader_via_follower_despite_frozen_node() {
-    let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     cluster.wait_until_all_nodes_trusted();
     let leader = cluster.wait_for_leader();
     let [frozen, follower] = cluster.other_nodes(leader)[..] else { panic!() };

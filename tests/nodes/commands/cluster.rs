@@ -89,6 +89,11 @@ impl ClusterProcess {
         client_command(arguments).env("CLUSTER", &self.addresses).output().unwrap()
     }
 
+    fn wait_for_local_log(&self, node: &str, expected: &str) {
+        let read_log = || self.run_client(&["log", "--node", node]);
+        wait_at_most(TIMEOUT, &format!("node_{node} has the log"), read_log, |log| log.stdout == expected.as_bytes());
+    }
+
     /// Returns the process ids of the nodes, from the startup banner.
     fn node_pids(&self) -> Vec<String> {
         let banner = self.received_lines.iter().filter(|line| line.contains(" runs at "));
@@ -144,17 +149,19 @@ fn cluster_serves_clients_and_runs_console_commands() {
 
     cluster.send_command(&format!("start {leader}"));
     cluster.wait_for_line(&[&format!("node_{leader}  |"), "COMMIT", "during the outage"]);
-    let logs: Vec<_> = (1..=3).map(|n| cluster.run_client(&["log", "--node", &n.to_string()]).stdout).collect();
-    assert!(
-        String::from_utf8_lossy(&logs[0]).lines().count() == 2 && logs.iter().all(|log| *log == logs[0]),
-        "{logs:?}"
-    );
+    let log = String::from_utf8(cluster.run_client(&["log"]).stdout).unwrap();
+    assert_eq!(log.lines().count(), 2, "{log}");
+    for node in ["1", "2", "3"] {
+        cluster.wait_for_local_log(node, &log);
+    }
 
     // Send both commands without waiting in between, as a shell script would.
     cluster.send_command("stop 1\nstart 1");
     cluster.wait_for_line(&["client", "node_1 restarted"]);
     cluster.wait_for_line(&["node_1  |", "START"]);
-    cluster.wait_for_line(&["node_1  |", "COMMIT", "during the outage"]);
+    // The old entries share one COMMIT line. It shows only the first and the last, which may both be no-ops.
+    cluster.wait_for_line(&["node_1  |", "COMMIT     1@"]);
+    cluster.wait_for_local_log("1", &log);
 
     // `help` repeats the startup information, which may have scrolled off the screen.
     let url_line = cluster.received_lines.iter().find(|line| line.contains("for a browser: ")).unwrap().clone();

@@ -145,8 +145,9 @@ fn commands_find_nodes_when_addresses_are_reordered() {
 
 #[test]
 fn fault_commands_fail_with_hint_when_faults_are_disabled() {
-    let mut cluster = TestCluster::start_with(3, &[("FAULTS", "off")]);
+    let mut cluster = cluster_with_impatient_leader("500000-600000", &[("FAULTS", "off")]);
     let leader = cluster.wait_for_leader();
+    let next_entry = cluster.next_entry_id(leader);
     for arguments in [&["fault", "1", "crash"][..], &["partition", "1"], &["heal"], &["split-vote"]] {
         let error = expect_failure(&cluster, arguments, 1);
         assert!(error.contains("start the node with FAULTS=on or --faults on"), "{error}");
@@ -155,6 +156,7 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
     let verdict = "FAIL split-vote: cannot run the story: node_1: ";
     assert!(String::from_utf8_lossy(&output.stdout).contains(verdict), "{output:?}");
     assert_eq!(cluster.leader(), Some(leader));
+    assert_eq!(cluster.next_entry_id(leader), next_entry, "there was an election");
     let follower = leader % 3 + 1;
     cluster.kill(follower);
     let error = expect_failure(&cluster, &["split-vote"], 1);
@@ -286,8 +288,8 @@ fn split_vote_stops_no_node_and_logs_few_faults() {
 }
 
 /// Starts a cluster that node_1 leads. Its election timeout is much shorter than that of its followers.
-fn cluster_with_impatient_leader(follower_timeout_ms: &str) -> TestCluster {
-    let mut cluster = TestCluster::new_stopped(3, &[("PRE_VOTE", "off")]);
+fn cluster_with_impatient_leader(follower_timeout_ms: &str, settings: &[(&str, &str)]) -> TestCluster {
+    let mut cluster = TestCluster::new_stopped(3, &[&[("PRE_VOTE", "off")], settings].concat());
     for node in 1..=3 {
         let mut command = cluster.node_command(node);
         command.env("ELECTION_TIMEOUT_MS", if node == 1 { "400-800" } else { follower_timeout_ms });
@@ -304,7 +306,7 @@ fn assert_no_faults(cluster: &TestCluster) {
 
 #[test]
 fn one_of_the_candidates_wins_after_the_split_vote() {
-    let cluster = cluster_with_impatient_leader("2500-4000");
+    let cluster = cluster_with_impatient_leader("2500-4000", &[]);
     let old_leader = cluster.wait_for_leader();
     let stdout = expect_success(&cluster, &["split-vote"]);
     assert!(stdout.contains(" leads t") && !stdout.contains(&format!("node_{old_leader} leads t")), "{stdout}");
@@ -314,7 +316,7 @@ fn one_of_the_candidates_wins_after_the_split_vote() {
 
 #[test]
 fn split_vote_can_be_interrupted_and_accepts_any_leader_after_the_timeout() {
-    let cluster = cluster_with_impatient_leader("100000-200000");
+    let cluster = cluster_with_impatient_leader("100000-200000", &[]);
     let mut command = clean_command(binary_path("client"));
     let mut child =
         command.env("CLUSTER", cluster.peer_list()).arg("split-vote").stdout(Stdio::null()).spawn().unwrap();

@@ -339,8 +339,7 @@ fn lines_are_appended_once_in_order_despite_leader_crash() {
 /// must not append those strings again.
 #[test]
 fn interrupted_append_resumes_without_gaps_or_duplicates() {
-    let cluster = TestCluster::start(3);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let peers = cluster.peer_list();
     // Encode the input as PowerShell would: UTF-16 with a byte order mark and CRLF.
     let input: String = (1..=500).map(|n| format!("line {n}\r\n")).collect();

@@ -57,8 +57,8 @@ pub use wait::{TEST_TIMEOUT, poll, wait_at_most, wait_until};
 
 /// The timers that a test cluster uses unless the test overrides them.
 pub const FAST_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), ("HEARTBEAT_INTERVAL_MS", "100")];
-/// Timers for tests that count events or expect specific terms. A node can stall for almost a second without causing an
-/// election.
+/// Timers for tests that need real timeouts, and count events or expect specific terms. A node can stall for almost a
+/// second without causing an election. A test that needs no timeout uses [`TestCluster::start_with_fixed_leader`].
 pub const SLOW_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
 /// Timers for tests that must not see an unplanned election. The election timeout is several seconds.
 pub const VERY_SLOW_TIMERS: [(&str, &str); 2] =
@@ -113,6 +113,16 @@ impl TestCluster {
         cluster
     }
 
+    /// Starts a cluster whose election timeout is longer than any test, so that no stall can change its leader or its
+    /// term. Returns when all nodes have committed the leader's no-op.
+    pub fn start_with_fixed_leader(size: usize, settings: &[(&str, &str)]) -> TestCluster {
+        let timeout = ("ELECTION_TIMEOUT_MS", "500000-600000");
+        let cluster = TestCluster::start_with(size, &[&[timeout], settings].concat());
+        cluster.wait_for_leader();
+        cluster.wait_for_equal_logs();
+        cluster
+    }
+
     /// Starts three nodes with [`VERY_SLOW_TIMERS`], and makes node 1 the leader. Node 3's election timeout can be up
     /// to ten minutes, so that node 2 almost always times out first if the leader fails. With equal ranges, nodes 2 and
     /// 3 would split the vote in about 1% of test runs.
@@ -161,14 +171,17 @@ impl TestCluster {
         self.start_election(running[random_index]);
     }
 
-    /// Waits until `node` is connected to all running nodes, and then injects an election timeout on it. Skips the
-    /// injection if there is already a leader, or if fault injection is disabled.
+    /// Waits until all running nodes are connected, and then injects an election timeout on `node`. Skips the injection
+    /// if there is already a leader, or if fault injection is disabled.
     pub fn start_election(&self, node: usize) {
+        // The candidate's connections are not enough: a voter replies on its own, and drops a vote without one.
         let running = self.running_nodes();
-        self.wait_until("the candidate is connected to all running nodes", || {
-            let connected_peer_count = self.status(node)?.peers.iter().filter(|(_, is_up)| *is_up).count();
-            (connected_peer_count + 1 == running.len()).then_some(())
-        });
+        for running_node in &running {
+            self.wait_until(&format!("node {running_node} is connected to all running nodes"), || {
+                let connected_count = self.status(*running_node)?.peers.iter().filter(|(_, is_up)| *is_up).count();
+                (connected_count + 1 == running.len()).then_some(())
+            });
+        }
 
         // A *fault* is a failure that a test asks a node to simulate, such as an election timeout.
         let last_faults_setting = self.settings.iter().rfind(|(name, _)| name == "FAULTS");

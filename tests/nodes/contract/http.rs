@@ -31,7 +31,7 @@ fn assert_header(response: &Response, pattern: &str) {
 
 /// Returns a cluster, its web server, the id of the leader, and the id of a follower.
 fn start_cluster_and_server() -> (TestCluster, WebServer, usize, usize) {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &["--timeout", "5"]);
     (cluster, web, leader, leader % 3 + 1)
@@ -111,7 +111,9 @@ fn admin_routes_report_node_status() {
 
 #[test]
 fn event_stream_and_admin_actions_keep_their_format() {
-    let (cluster, web, ..) = start_cluster_and_server();
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_leader();
+    let web = WebServer::start(&cluster, &["--timeout", "5"]);
     let mut stream = TcpStream::connect(web.address(1)).unwrap_or_else(|error| panic!("{error}"));
     stream.write_all(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap_or_else(|error| panic!("{error}"));
     // The stream starts with a `hello` event. The line after the event's name contains its data.

@@ -31,8 +31,7 @@ fn split_mark(line: &str) -> Option<(&str, u64)> {
 
 #[test]
 fn log_lines_have_marks_and_disk_ids() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     for node in 1..=3 {
         cluster.wait_for_log_lines(node, " connected: ", 1);
         let lines = cluster.marked_log_lines(node);
@@ -97,8 +96,7 @@ fn node_upgrades_old_data_format_and_rejects_newer() {
 #[test]
 fn client_supports_resume_marks_and_html_output() {
     assert_eq!(expect_exit(0, client_command(&["node", "--version"]), ""), NODE_VERSION_OUTPUT);
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let peers = cluster.peer_list();
     let make_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
 
@@ -187,8 +185,7 @@ fn marked_watch_and_requests_without_newline_are_supported() {
 
 #[test]
 fn web_server_accepts_ip_as_host_and_resumes_event_stream() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
-    cluster.wait_for_leader();
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let web = WebServer::start(&cluster, &[]);
     web.request(1, "GET", "/keys", &[("Host", "192.168.7.7:8080")], "").expect_status(200);
     let open_event_stream = |extra_header: &str| {

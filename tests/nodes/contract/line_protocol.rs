@@ -54,7 +54,7 @@ pub fn assert_log_line(line: &str) {
 
 #[test]
 fn requests_keep_their_reply_formats() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let connection = &mut cluster.connect_or_fail(leader);

@@ -126,7 +126,7 @@ fn node_reads_settings_from_flags_and_variables() {
 
 #[test]
 fn client_appends_and_reads() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader().to_string();
     let follower = (cluster.wait_for_leader() % 3 + 1).to_string();
     let peers = cluster.peer_list();

@@ -13,7 +13,7 @@ use super::matches_pattern;
 use crate::common::client_harness::{
     MockNode, assert_failure, assert_success, client_command, reply_line, run_client, utf8,
 };
-use crate::common::{SLOW_TIMERS, TestCluster, VERY_SLOW_TIMERS};
+use crate::common::{TestCluster, VERY_SLOW_TIMERS};
 
 const FIRST_RELEASE_STATUS: &str = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 \
     leader-commit=110 snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
@@ -96,7 +96,7 @@ fn client_works_with_nodes_of_future_release() {
 /// fields, and new information needs a new kind of request.
 #[test]
 fn replies_have_no_fields_unknown_to_released_client() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     for (request, patterns) in [
         ("append \"x\"", &["ok #@#"][..]),
