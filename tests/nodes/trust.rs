@@ -38,6 +38,37 @@ fn leader_reports_two_processes_with_same_node_id() {
     cluster.wait_until_all_nodes_trusted();
 }
 
+/// The test acts as two processes of one follower. The one with the registered disk connects last, and then sends
+/// nothing, as is normal between followers.
+#[test]
+fn follower_is_trusted_again_when_it_replaces_the_connection_of_a_duplicate() {
+    let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
+    cluster.wait_until_all_nodes_trusted();
+    let [observer, follower] = cluster.other_nodes(cluster.wait_for_leader())[..] else { panic!() };
+
+    // The observer also forgets its distrust when it finds the follower offline, so let that happen first.
+    let offline = format!("node_{follower} offline: ");
+    cluster.flush_log_lines();
+    let offline_count = cluster.log_lines_with(observer, &offline).len();
+    cluster.kill(follower);
+    cluster.wait_for_log_lines(observer, &offline, offline_count + 1);
+
+    let start_line = cluster.log_lines_with(follower, " START ").remove(0);
+    let (_, registered_disk) = start_line.split_once("new disk ").unwrap();
+    let untrusted_count = || Some(cluster.status(observer)?.untrusted?.len());
+
+    let mut duplicate = cluster.connect_or_fail(observer);
+    duplicate.send(&format!("hello node_{follower} of 3 disk=0000000000000001")).unwrap();
+    cluster.wait_until("the duplicate is not trusted", || {
+        duplicate.send("pre-vote term=1 last=0@0").unwrap();
+        untrusted_count().filter(|count| *count == 1)
+    });
+
+    let mut original = cluster.connect_or_fail(observer);
+    original.send(&format!("hello node_{follower} of 3 disk={registered_disk}")).unwrap();
+    cluster.wait_until("the follower is trusted", || untrusted_count().filter(|count| *count == 0));
+}
+
 #[test]
 fn node_started_from_another_working_directory_names_its_data_directory() {
     let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);

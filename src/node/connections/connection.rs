@@ -127,7 +127,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
     let node = &conn.node;
     // The link holds the state for this peer, including its injected faults and its current connection.
     let Some(link) = node.links.get(&hello.node) else { return };
-    match link.peer_connected(conn.id, &conn.stream) {
+    match link.peer_connected(conn.id, hello, &conn.stream) {
         ConnectOutcome::Current => {}
         // The peer already has a newer connection.
         ConnectOutcome::Outdated => return,
@@ -139,6 +139,12 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
     let was_current = link.peer_disconnected(conn.id);
     if was_current {
         node.inbox.push(Incoming::Input(Input::HungUp { peer: hello.node }));
+    } else if let Some(current) = link.inbound_hello()
+        && current.disk.id != hello.disk.id
+    {
+        // A process with another disk has replaced this one. The raft loop judges the peer by its latest input, which
+        // may be from this connection, and a follower may send nothing for a long time.
+        node.inbox.push(Incoming::Input(Input::Hello { hello: current }));
     }
 
     match result {
