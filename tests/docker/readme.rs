@@ -103,9 +103,8 @@ fn first_screen_fits_in_80_columns() {
 #[test]
 #[ignore = "needs Docker"]
 fn commands_without_docker_append_a_string() {
-    let [cluster, append] = ["-- cluster", "-- append"].map(|part| {
-        command(part).strip_prefix("cargo run --release --bin client -- ").expect("the command runs the client")
-    });
+    let [cluster, append] = ["-- cluster", "-- append"]
+        .map(|part| command(part).strip_prefix("cargo run --bin client -- ").expect("the command runs the client"));
     build_image();
 
     let script = format!(

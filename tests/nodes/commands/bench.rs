@@ -77,6 +77,15 @@ fn bench_reports_unreachable_cluster() {
     assert!(utf8(&output.stderr).contains("\n  127.0.0.1:1: "), "{}", utf8(&output.stderr));
 }
 
+/// Ignores `PROGRAMS`, because only Cargo's own binary is known to have the profile of this test.
+#[test]
+fn bench_notes_a_debug_build_on_standard_error() {
+    let arguments = ["--cluster=127.0.0.1:1", "bench", "--clients=1", "--count=1", "--seconds=1"];
+    let output = Command::new(env!("CARGO_BIN_EXE_client")).args(arguments).output().unwrap();
+    assert_eq!(utf8(&output.stderr).contains("this is a debug build"), cfg!(debug_assertions), "{output:?}");
+    assert!(!utf8(&output.stdout).contains("debug"), "{output:?}");
+}
+
 #[test]
 fn bench_rejects_invalid_arguments() {
     for invalid_arguments in [["--reads", "101"], ["--clients", "0"], ["--size", "65537"], ["--key", "log"]] {
