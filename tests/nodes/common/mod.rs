@@ -35,7 +35,7 @@ pub mod web;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -63,9 +63,6 @@ pub const SLOW_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000")
 /// Timers for tests that must not see an unplanned election. The election timeout is several seconds.
 pub const VERY_SLOW_TIMERS: [(&str, &str); 2] =
     [("ELECTION_TIMEOUT_MS", "4000-6000"), ("HEARTBEAT_INTERVAL_MS", "300")];
-
-/// Provides unique numbers for temporary directories and ports.
-static UNIQUE_NUMBER_COUNTER: AtomicUsize = AtomicUsize::new(0);
 
 /// A cluster of node processes. Dropping it kills the nodes and, unless the test has failed, deletes their data.
 pub struct TestCluster {
@@ -163,11 +160,11 @@ impl TestCluster {
         }
     }
 
-    /// Starts the first election without waiting for a timeout. Uses a port number as a random value to pick the
+    /// Starts the first election without waiting for a timeout. Uses a port number and the process id to pick the
     /// candidate, so that the leader varies between test runs.
     pub fn start_first_election(&self) {
         let running = self.running_nodes();
-        let random_index = usize::from(self.ports[0]) % running.len();
+        let random_index = (usize::from(self.ports[0]) + std::process::id() as usize) % running.len();
         self.start_election(running[random_index]);
     }
 

@@ -1,10 +1,10 @@
 //! Temporary directories, so that each test has its own files.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{env, fs, process, thread};
 
-use super::UNIQUE_NUMBER_COUNTER;
+static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
 
 /// A temporary directory. It is removed on drop, unless the test has failed.
 pub struct TempDir(PathBuf);
@@ -15,7 +15,7 @@ impl TempDir {
     }
 
     pub fn new_in(parent: &Path) -> TempDir {
-        let number = UNIQUE_NUMBER_COUNTER.fetch_add(1, Ordering::Relaxed);
+        let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
         let path = parent.join(format!("raft-lab-test-{}-{number}", process::id()));
 
         // An earlier process with the same id may have left this directory behind.
