@@ -80,6 +80,10 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
     cluster.start_node_with(follower, command);
     let path_end = Path::new(working_dir.path().file_name().unwrap()).join("données");
     cluster.wait_for_log_lines(follower, &format!("{}, so it neither votes", plain(path_end.to_str().unwrap())), 1);
+    // The other follower may have refused the node first, and `status` needs the leader's verdict too.
+    for node in cluster.other_nodes(follower) {
+        cluster.wait_for_log_lines(node, &format!("node_{follower} connected with unknown disk"), 1);
+    }
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let help = "Restart the node with its old data directory or, if that is lost, run `";
     assert!(client_harness::utf8(&status.stdout).contains(help), "{status:?}");
