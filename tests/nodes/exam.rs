@@ -294,6 +294,13 @@ fn exam_fails_unreachable_node_and_node_that_votes_twice() {
     assert_verdicts(&["localhost_only", "candidate_votes_twice"].map(variant), test_seed());
 }
 
+/// With this seed, a node wins an election between the exam's last periodic poll and the end of its wait.
+#[test]
+#[ignore = "needs python3"]
+fn leader_elected_at_the_end_of_the_wait_is_not_reported_as_missing() {
+    assert_verdicts(&[variant("steps_down_at_silence")], 467_232);
+}
+
 /// Tests all variants if `FULL=1` is set. Otherwise tests a random sample: one broken node per check, one node with an
 /// inconclusive verdict, and three correct nodes.
 #[test]

@@ -22,9 +22,12 @@ impl Trial<'_> {
     pub fn wait_for_leader(&mut self) -> Result<Option<NodeId>, CheckError> {
         let found = self.wait_during_election(|trial| trial.leaders().len() == 1)?;
         if !found {
-            return Ok(None);
+            // A node may have won since the last periodic poll, so poll once more.
+            self.record_elapsed_time()?;
         }
-        Ok(self.leaders().first().copied())
+
+        let [leader] = self.leaders()[..] else { return Ok(None) };
+        Ok(Some(leader))
     }
 
     /// Waits up to [`Self::leader_wait_secs`] for the condition to hold. Returns false on timeout. The limit is

@@ -89,8 +89,9 @@ impl<'a> Trial<'a> {
         outcome.map_err(CheckError::from)
     }
 
-    /// Records the time that has passed since the story's last line, as a command such as `run 2s`.
-    fn record_elapsed_time(&mut self) -> Result<(), CheckError> {
+    /// Records the time that has passed since the story's last line, as a command such as `run 2s`. If any has
+    /// passed, also polls `is_leader()`.
+    pub fn record_elapsed_time(&mut self) -> Result<(), CheckError> {
         let elapsed = self.world.elapsed_since(self.recorded_until_round);
         self.recorded_until_round = self.world.current_round();
         if elapsed.is_zero() {
