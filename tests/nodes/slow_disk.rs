@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::common::client_harness::{assert_gave_up, assert_success, client_command, run_client, utf8};
 use crate::common::sample::multibyte_text;
 use crate::common::web::WebServer;
-use crate::common::{TempDir, TestCluster, preload_library, proc_status_value, replace_program};
+use crate::common::{TempDir, TestCluster, clean_command, preload_library, proc_status_value, replace_program};
 
 /// The election timeout is long enough to avoid elections even if a sync takes seconds.
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "20000-25000"), ("HEARTBEAT_INTERVAL_MS", "1000")];
@@ -188,4 +188,18 @@ fn paused_leader_receives_each_string_once() {
     cluster.resume_all(&[1]);
     assert_success(&process.wait_with_output().unwrap(), "");
     assert_eq!(cluster.status(1).unwrap().last.index, index_before + 64);
+}
+
+/// During a long sync, a node logs nothing but still reports its status, like an idle node.
+#[test]
+fn scenario_waits_for_a_long_sync_before_it_checks_a_claim() {
+    let dir = TempDir::new();
+    let delay_file = dir.path().join("millis");
+    std::fs::write(&delay_file, "600").unwrap();
+    std::fs::write(dir.path().join("story.txt"), "lab 3\ntimer 1\ndeliver\nnever 1: LEADER\n").unwrap();
+
+    let mut command = clean_command(env!("CARGO_BIN_EXE_client"));
+    command.env("LD_PRELOAD", preload_library("slow_disk")).env("SLOW_SYNC", delay_file);
+    let output = command.args(["scenario", "story.txt", "--quiet"]).current_dir(dir.path()).output().unwrap();
+    assert!(utf8(&output.stdout).contains("\"never 1: LEADER\": found a matching line"), "{output:?}");
 }

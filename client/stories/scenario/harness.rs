@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use raft_lab::event::EventKind;
 use raft_lab::types::{EntryId, NodeId, Term};
-use raft_lab::wire::client::NodeStatus;
+use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 
 use super::narrator::{Narrator, truncate_line};
@@ -163,6 +163,13 @@ impl Harness {
         Some(statuses)
     }
 
+    /// Returns true if the node reports that it is waiting for its disk. It logs nothing then, but answers `status`.
+    fn is_syncing(&self, node: NodeId) -> bool {
+        let Ok(mut connection) = Connection::open(self.address(node), REQUEST_TIMEOUT) else { return false };
+        let answer = connection.request(&Request::Disk, REQUEST_TIMEOUT);
+        matches!(answer, Ok(Answer::Disk { syncing }) if !syncing.is_zero())
+    }
+
     /// Returns the leader, provided that all running nodes follow it.
     pub fn agreed_leader(&self) -> Option<Leader> {
         let statuses = self.statuses(&self.running_nodes())?;
@@ -269,11 +276,15 @@ impl Harness {
             let since = self.next_line_index()?;
             self.receive_for(SETTLE_TIME)?;
 
+            let is_syncing = self.running_nodes().into_iter().any(|node| self.is_syncing(node));
+
             let polled_at = Instant::now();
             self.wait_for_statuses()?;
             let is_responsive = polled_at.elapsed() < SETTLE_TIME;
 
-            if is_responsive && !self.lines.has_activity_since(since) {
+            // Include the lines that follow a sync which has just ended.
+            self.receive(POLL_INTERVAL)?;
+            if is_responsive && !is_syncing && !self.lines.has_activity_since(since) {
                 return Ok(());
             }
             if Instant::now() > deadline {
