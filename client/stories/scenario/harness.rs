@@ -163,11 +163,12 @@ impl Harness {
         Some(statuses)
     }
 
-    /// Returns true if the node reports that it is waiting for its disk. It logs nothing then, but answers `status`.
-    fn is_syncing(&self, node: NodeId) -> bool {
-        let Ok(mut connection) = Connection::open(self.address(node), REQUEST_TIMEOUT) else { return false };
-        let answer = connection.request(&Request::Disk, REQUEST_TIMEOUT);
-        matches!(answer, Ok(Answer::Disk { syncing }) if !syncing.is_zero())
+    /// Returns true if the node is waiting for its disk, or does not answer within [`SETTLE_TIME`]. During a long sync,
+    /// a node logs nothing, but still answers `status`.
+    fn is_busy(&self, node: NodeId) -> bool {
+        let Ok(mut connection) = Connection::open(self.address(node), REQUEST_TIMEOUT) else { return true };
+        let Ok(answer) = connection.request(&Request::Disk, SETTLE_TIME) else { return true };
+        matches!(answer, Answer::Disk { syncing } if !syncing.is_zero())
     }
 
     /// Returns the leader, provided that all running nodes follow it.
@@ -276,7 +277,7 @@ impl Harness {
             let since = self.next_line_index()?;
             self.receive_for(SETTLE_TIME)?;
 
-            let is_syncing = self.running_nodes().into_iter().any(|node| self.is_syncing(node));
+            let has_busy_node = self.running_nodes().into_iter().any(|node| self.is_busy(node));
 
             let polled_at = Instant::now();
             self.wait_for_statuses()?;
@@ -284,7 +285,7 @@ impl Harness {
 
             // Include the lines that follow a sync which has just ended.
             self.receive(POLL_INTERVAL)?;
-            if is_responsive && !is_syncing && !self.lines.has_activity_since(since) {
+            if is_responsive && !has_busy_node && !self.lines.has_activity_since(since) {
                 return Ok(());
             }
             if Instant::now() > deadline {
