@@ -140,7 +140,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     #[cfg(unix)] // SIGSTOP
     {
         (1..=3).for_each(|node| cluster.pause(node));
-        thread::sleep(Duration::from_millis(1500));
+        thread::sleep(Duration::from_millis(2500));
         cluster.resume_all(&[1, 2, 3]);
     }
     cluster.append("after the stop");
