@@ -13,14 +13,15 @@
 //!
 //! `reject` returns an `Err` with the given HTTP status, and `bad_request` one with the status 400.
 
-use std::io::{self, Read};
+use std::io;
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::error::{HttpError, bad_request, reject};
 use super::head::{Framing, Head, parse_field, parse_head};
 use super::limits::{BODY_TIMEOUT, HEAD_TIMEOUT, IDLE_TIMEOUT, MAX_BODY, MAX_HEAD, MAX_REQUEST_LINE};
 use crate::wire::socket;
+use crate::wire::wait_limit::WaitLimit;
 
 /// The maximum length of a chunk-size line or trailer, in bytes.
 const MAX_CHUNK_LINE: usize = 256;
@@ -30,9 +31,6 @@ pub(super) const MAX_CHUNK_OVERHEAD: usize = 64 * 1024;
 const MAX_CHUNK_SIZE_DIGITS: usize = 8;
 /// The maximum number of bytes in one read.
 pub(super) const READ_BYTES: usize = 8 * 1024;
-/// How long after a deadline the result of a read is still accepted. A late read returns the bytes that have already
-/// arrived instead of timing out, so without this limit a client could keep a request open by always sending more.
-const GRACE_PERIOD: Duration = Duration::from_millis(100);
 
 const CRLF: &[u8] = b"\r\n";
 
@@ -41,16 +39,13 @@ const LINE_ENDING_ERROR: &str = "a line must end with CR LF, found only one of t
 
 /// The input of a [`RequestReader`]: a socket, or a byte slice in tests.
 pub(super) trait ByteSource {
-    /// Reads some bytes, blocking no later than `deadline`. Returns 0 at the end of the stream.
-    fn read_with_deadline(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize>;
+    /// Reads some bytes, blocking for at most `timeout`. Returns 0 at the end of the stream.
+    fn read_with_timeout(&mut self, buffer: &mut [u8], timeout: Duration) -> io::Result<usize>;
 }
 
 impl ByteSource for &TcpStream {
-    fn read_with_deadline(&mut self, buffer: &mut [u8], deadline: Instant) -> io::Result<usize> {
-        let remaining = deadline.saturating_duration_since(Instant::now());
-        // After the deadline, this still reads the bytes that have already arrived.
-        socket::set_read_timeout(self, Some(remaining));
-        self.read(buffer)
+    fn read_with_timeout(&mut self, buffer: &mut [u8], timeout: Duration) -> io::Result<usize> {
+        socket::read_with_timeout(self, buffer, timeout)
     }
 }
 
@@ -81,10 +76,10 @@ impl<S: ByteSource> RequestReader<S> {
         RequestReader { source, buffered }
     }
 
-    /// Reads once into the buffer. If the deadline passes, fails with a 408 and `timeout_message`.
-    pub(super) fn fill(&mut self, deadline: Instant, timeout_message: &str) -> Result<(), ReadError> {
+    /// Reads once into the buffer. If `limit` is used up, fails with a 408 and `timeout_message`.
+    pub(super) fn fill(&mut self, limit: &mut WaitLimit, timeout_message: &str) -> Result<(), ReadError> {
         let mut buffer = [0; READ_BYTES];
-        let count = match self.source.read_with_deadline(&mut buffer, deadline) {
+        let count = match limit.read(|timeout| self.source.read_with_timeout(&mut buffer, timeout)) {
             Ok(0) => return Err(ReadError::Closed),
             Ok(count) => count,
             // Nothing was read. The caller's loop tries again.
@@ -93,17 +88,13 @@ impl<S: ByteSource> RequestReader<S> {
             Err(_) => return Err(ReadError::Closed),
         };
 
-        if Instant::now() >= deadline + GRACE_PERIOD {
-            return reject(408, timeout_message);
-        }
-
         self.buffered.extend_from_slice(&buffer[..count]);
         Ok(())
     }
 
     /// Waits for the first byte of a request.
     pub(super) fn wait_for_request(&mut self) -> Result<(), ReadError> {
-        let deadline = Instant::now() + IDLE_TIMEOUT;
+        let mut limit = WaitLimit::new(IDLE_TIMEOUT);
         loop {
             if self.buffered.starts_with(CRLF) {
                 // Ignore empty lines before a request (RFC 9112 §2.2).
@@ -112,7 +103,7 @@ impl<S: ByteSource> RequestReader<S> {
                 // The buffer is empty, or has only a CR. An idle connection is closed without a response, so the
                 // message for a timeout is never sent.
                 let unused_message = "";
-                self.fill(deadline, unused_message).map_err(|_| ReadError::Closed)?;
+                self.fill(&mut limit, unused_message).map_err(|_| ReadError::Closed)?;
             } else {
                 return Ok(());
             }
@@ -123,7 +114,7 @@ impl<S: ByteSource> RequestReader<S> {
     pub(super) fn read_head(&mut self) -> Result<Head, ReadError> {
         self.wait_for_request()?;
 
-        let deadline = Instant::now() + HEAD_TIMEOUT;
+        let mut limit = WaitLimit::new(HEAD_TIMEOUT);
         // The number of bytes that earlier iterations have searched for the end of the head.
         let mut scanned = 0;
         loop {
@@ -144,21 +135,21 @@ impl<S: ByteSource> RequestReader<S> {
             if length == MAX_HEAD {
                 return reject(431, format!("expected at most {MAX_HEAD} bytes of header fields, got more"));
             }
-            self.fill(deadline, "timed out reading the request headers")?;
+            self.fill(&mut limit, "timed out reading the request headers")?;
         }
     }
 
     pub(super) fn read_body(&mut self, framing: Framing) -> Result<Vec<u8>, ReadError> {
-        let deadline = Instant::now() + BODY_TIMEOUT;
+        let mut limit = WaitLimit::new(BODY_TIMEOUT);
         match framing {
-            Framing::Length(length) => self.read_exact(length, deadline),
-            Framing::Chunked => self.read_chunked(deadline),
+            Framing::Length(length) => self.read_exact(length, &mut limit),
+            Framing::Chunked => self.read_chunked(&mut limit),
         }
     }
 
-    fn read_exact(&mut self, length: usize, deadline: Instant) -> Result<Vec<u8>, ReadError> {
+    fn read_exact(&mut self, length: usize, limit: &mut WaitLimit) -> Result<Vec<u8>, ReadError> {
         while self.buffered.len() < length {
-            self.fill(deadline, BODY_TIMEOUT_ERROR)?;
+            self.fill(limit, BODY_TIMEOUT_ERROR)?;
         }
         Ok(self.split_front(length))
     }
@@ -172,14 +163,14 @@ impl<S: ByteSource> RequestReader<S> {
     }
 
     /// Reads a chunked body, and returns the data of all chunks.
-    fn read_chunked(&mut self, deadline: Instant) -> Result<Vec<u8>, ReadError> {
+    fn read_chunked(&mut self, limit: &mut WaitLimit) -> Result<Vec<u8>, ReadError> {
         let mut body = Vec::new();
         // The total length of the chunk-size lines and trailers so far.
         let mut overhead = 0;
 
         // Each chunk is a line with its size, then the data, then CR LF. The size 0 ends the chunks.
         loop {
-            let size_line = self.read_chunk_line(deadline, &mut overhead)?;
+            let size_line = self.read_chunk_line(limit, &mut overhead)?;
             let size = parse_chunk_size(&size_line)?;
             if size == 0 {
                 break;
@@ -188,10 +179,10 @@ impl<S: ByteSource> RequestReader<S> {
                 return reject(413, format!("expected a body of at most {MAX_BODY} bytes"));
             }
 
-            let data = self.read_exact(size, deadline)?;
+            let data = self.read_exact(size, limit)?;
             body.extend(data);
 
-            let chunk_end = self.read_exact(CRLF.len(), deadline)?;
+            let chunk_end = self.read_exact(CRLF.len(), limit)?;
             if chunk_end != CRLF {
                 return bad_request("the length of a chunk differs from its declared size");
             }
@@ -199,7 +190,7 @@ impl<S: ByteSource> RequestReader<S> {
 
         // Trailers follow, up to an empty line. They have the syntax of headers, and are only validated.
         loop {
-            let trailer = self.read_chunk_line(deadline, &mut overhead)?;
+            let trailer = self.read_chunk_line(limit, &mut overhead)?;
             if trailer.is_empty() {
                 return Ok(body);
             }
@@ -208,7 +199,7 @@ impl<S: ByteSource> RequestReader<S> {
     }
 
     /// Reads a chunk-size line or trailer, without its CR LF, and adds its length to `overhead`.
-    fn read_chunk_line(&mut self, deadline: Instant, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
+    fn read_chunk_line(&mut self, limit: &mut WaitLimit, overhead: &mut usize) -> Result<Vec<u8>, ReadError> {
         loop {
             let line_break =
                 self.buffered.iter().take(MAX_CHUNK_LINE + 1).position(|byte| matches!(byte, b'\r' | b'\n'));
@@ -226,7 +217,7 @@ impl<S: ByteSource> RequestReader<S> {
                 *overhead += consumed;
                 return Ok(line);
             } else if needs_more_for_crlf(after_line) {
-                self.fill(deadline, BODY_TIMEOUT_ERROR)?;
+                self.fill(limit, BODY_TIMEOUT_ERROR)?;
             } else {
                 return bad_request(LINE_ENDING_ERROR);
             }

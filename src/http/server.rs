@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::reader::{ByteSource, READ_BYTES, ReadError, RequestReader};
+use super::reader::{READ_BYTES, ReadError, RequestReader};
 use super::response::Connection;
 use super::{Head, HttpError, MAX_CONNECTIONS, RESPONSE_TIMEOUT, Response, Service};
 use crate::wire::linger::linger;
@@ -63,7 +63,7 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
 
 /// Rejects a connection with a 503. This can run on the listener's thread, because a short write to a new socket does
 /// not block.
-fn reject_unavailable(mut stream: &TcpStream, service: &impl Service, reason: String) -> io::Result<()> {
+fn reject_unavailable(stream: &TcpStream, service: &impl Service, reason: String) -> io::Result<()> {
     let error = HttpError { status: 503, why: reason };
     let response = service.refuse(&error).with("Retry-After", 1);
     write_with_timeout(stream, &response.encode(Connection::Close), UNAVAILABLE_TIMEOUT)?;
@@ -71,7 +71,7 @@ fn reject_unavailable(mut stream: &TcpStream, service: &impl Service, reason: St
 
     // Discard the request if it has arrived. Closing with unread input would reset the connection and lose the 503.
     let mut discarded = [0; READ_BYTES];
-    stream.read_with_deadline(&mut discarded, Instant::now())?;
+    socket::read_with_timeout(stream, &mut discarded, Duration::ZERO)?;
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use super::*;
 use crate::text::random::Random;
 use crate::text::round_trip_tests::corrupt;
 use crate::wire::slots::Slots;
+use crate::wire::wait_limit::WaitLimit;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -19,7 +20,7 @@ struct ChunkedSource<'a> {
 }
 
 impl ByteSource for ChunkedSource<'_> {
-    fn read_with_deadline(&mut self, buffer: &mut [u8], _: Instant) -> io::Result<usize> {
+    fn read_with_timeout(&mut self, buffer: &mut [u8], _: Duration) -> io::Result<usize> {
         let count = self.rest.len().min(buffer.len()).min(self.chunk_len);
         buffer[..count].copy_from_slice(&self.rest[..count]);
         self.rest = &self.rest[count..];
@@ -454,7 +455,7 @@ fn http_1_0_keep_alive_is_opt_in() {
 #[test]
 fn bytes_after_the_deadline_are_rejected() {
     let mut input = RequestReader::new(ChunkedSource { rest: b"GET", chunk_len: 1 }, Vec::new());
-    let expired = Instant::now() - Duration::from_secs(1);
-    assert!(matches!(input.fill(expired, "late"), Err(ReadError::Rejected(HttpError { status: 408, .. }))));
-    assert!(input.fill(Instant::now() + Duration::from_secs(1), "late").is_ok());
+    let mut expired = WaitLimit::new(Duration::ZERO);
+    assert!(matches!(input.fill(&mut expired, "late"), Err(ReadError::Rejected(HttpError { status: 408, .. }))));
+    assert!(input.fill(&mut WaitLimit::new(Duration::from_secs(1)), "late").is_ok());
 }

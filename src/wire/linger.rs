@@ -4,31 +4,27 @@
 //! the system would reset the connection, and the client could lose the error response. So the server *lingers*: it
 //! reads on until the client has closed too.
 
-use std::io::Read;
+use std::io::ErrorKind;
 use std::net::{Shutdown, TcpStream};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use super::socket;
+use super::wait_limit::WaitLimit;
 
 /// Limits on the time spent and the bytes discarded while closing a connection.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 4 * 1024 * 1024;
 
 /// Tells the client that no more output follows, and then discards any remaining input.
-pub fn linger(mut stream: &TcpStream) {
+pub fn linger(stream: &TcpStream) {
     let _ = stream.shutdown(Shutdown::Write);
 
-    let deadline = Instant::now() + LINGER_TIMEOUT;
+    let mut limit = WaitLimit::new(LINGER_TIMEOUT);
     let mut buffer = [0; 4096];
     let mut bytes_left = LINGER_BYTES;
     while bytes_left > 0 {
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        if timeout.is_zero() {
-            return;
-        }
-
-        socket::set_read_timeout(stream, Some(timeout));
-        match stream.read(&mut buffer) {
+        match limit.read(|timeout| socket::read_with_timeout(stream, &mut buffer, timeout)) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Ok(0) | Err(_) => return,
             Ok(count) => bytes_left = bytes_left.saturating_sub(count),
         }

@@ -7,6 +7,7 @@
 #![allow(clippy::disallowed_methods)]
 
 use std::env;
+use std::io::{self, Read};
 use std::net::TcpStream;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -34,6 +35,12 @@ pub fn set_nodelay(stream: &TcpStream) {
 pub fn set_read_timeout(stream: &TcpStream, timeout: Option<Duration>) {
     let timeout = timeout.map(|timeout| timeout.max(MIN_TIMEOUT));
     let _ = stream.set_read_timeout(timeout);
+}
+
+/// Reads once. The timeout also applies to later reads.
+pub(crate) fn read_with_timeout(mut stream: &TcpStream, buffer: &mut [u8], timeout: Duration) -> io::Result<usize> {
+    set_read_timeout(stream, Some(timeout));
+    stream.read(buffer)
 }
 
 pub fn set_write_timeout(stream: &TcpStream, timeout: Duration) {

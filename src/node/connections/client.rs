@@ -78,9 +78,9 @@ impl<'a> Client<'a> {
 
             // The client has stalled, or has closed the stream, in the middle of a line.
             Err(LineError::Io(error)) if is_transient(&error) => {
-                self.handle_unfinished_line(reader.buffered(), &line_timeout_message())
+                self.handle_unfinished_line(reader, &line_timeout_message())
             }
-            Err(LineError::Cut) => self.handle_unfinished_line(reader.buffered(), &LineError::Cut.to_string()),
+            Err(LineError::Cut) => self.handle_unfinished_line(reader, &LineError::Cut.to_string()),
 
             Err(LineError::Io(error)) => Err(error),
             Err(error) => self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
@@ -89,11 +89,12 @@ impl<'a> Client<'a> {
 
     /// Handles a last line that lacks its newline, as with `echo -n`.
     ///
-    /// A read-only request is served anyway. Any other line is rejected with `reason`, because it may be truncated and
-    /// then have a different meaning.
-    fn handle_unfinished_line(&mut self, bytes: &[u8], reason: &str) -> io::Result<Next> {
-        match str::from_utf8(bytes) {
-            Ok(line) if is_read_only(line) => {
+    /// A read-only request is served anyway, unless more input is waiting. Any other line is rejected with `reason`,
+    /// because it may be truncated and then have a different meaning.
+    fn handle_unfinished_line(&mut self, reader: &mut LineReader<DeadlineReader>, reason: &str) -> io::Result<Next> {
+        let is_last_line = !reader.stream().has_unread_input();
+        match str::from_utf8(reader.buffered()) {
+            Ok(line) if is_last_line && is_read_only(line) => {
                 self.dispatch(line)?;
                 Ok(Next::Close)
             }
