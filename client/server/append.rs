@@ -84,6 +84,9 @@ fn drain_append_queue(gateway: &Gateway) {
 /// the nodes report it.
 fn append_and_record(gateway: &Gateway, text: &Arc<str>) -> Result<Option<EntryId>, WriteError> {
     let result = gateway.nodes.append(text, &gateway.writers);
+    if let Ok(Some(entry_id)) = result {
+        gateway.recent_write.record(entry_id.index, Instant::now());
+    }
 
     let state = match &result {
         Ok(entry_id) => WriteState::Done(*entry_id),

@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use super::nodes::{BuiltinNodes, NodeControl};
 use super::pool::{Pool, WriterPool};
+use super::recent_write::RecentWrite;
 use super::restart::Restarter;
 use super::write_order::WriteOrder;
 use crate::net::pages::PageReader;
@@ -42,6 +43,8 @@ pub struct Gateway {
     pub writers: WriterPool,
     /// Keeps the order of the writes to a key while they wait for a leader.
     pub write_order: WriteOrder,
+    /// The write for which local reads wait.
+    pub recent_write: RecentWrite,
     /// Idle connections for reads. Each connection targets either a specific node or the leader. The "page" in
     /// `PageReader` is one part of a long list, not the web page.
     pub readers: Pool<PageReader>,
@@ -78,6 +81,7 @@ impl Gateway {
             player: Mutex::new(Box::new(BuiltInPlayer)),
             writers: Pool::default(),
             write_order: WriteOrder::default(),
+            recent_write: RecentWrite::default(),
             readers: Pool::default(),
             append_queue: Mutex::default(),
             split_vote_lock: Mutex::default(),

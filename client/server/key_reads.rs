@@ -6,6 +6,9 @@
 //!
 //! A node sends a long list in several *pages*. A `PageReader` is a connection that fetches the pages and joins them.
 
+use std::thread;
+use std::time::{Duration, Instant};
+
 use raft_lab::http::Response;
 use raft_lab::session::endpoints::Target;
 use raft_lab::text::quote;
@@ -20,6 +23,8 @@ use crate::terminal::output::Failure;
 /// The maximum total size of the strings in one response. The server allows 128 connections, so buffered responses use
 /// at most 1 GiB. Only two lists can be larger than this limit: the list under `LOG_KEY`, and the list of all keys.
 const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
+/// The first delay before a lagging node is asked for its status again. Each further delay is 50% longer.
+const FIRST_POLL_DELAY: Duration = Duration::from_micros(500);
 
 /// Handles `GET /keys/KEY`. `target` is the leader, or the node for a local read.
 pub fn get_list(gateway: &Gateway, target: Target, key: &str) -> Result<Response, Response> {
@@ -48,7 +53,8 @@ fn read_and_respond(
     // reused connection has cached may be old, so request a new one.
     let mut status = None;
     if reader.reads_local_copy {
-        status = Some(reader.request_status().map_err(|failure| failed_read_response(target, &failure))?);
+        let result = status_after_recent_write(gateway, &mut reader);
+        status = Some(result.map_err(|failure| failed_read_response(target, &failure))?);
     }
 
     let list = fetch_list(&mut reader).map_err(|failure| failed_read_response(target, &failure))?;
@@ -70,6 +76,23 @@ fn read_and_respond(
     // Reuse the connection. After an error, the early returns above close it instead.
     gateway.readers.put(reader);
     Ok(with_source_headers(response, &node_name, target, freshness))
+}
+
+/// Returns the node's status, once the node has applied the server's recent write or the wait for that has ended.
+fn status_after_recent_write(gateway: &Gateway, reader: &mut PageReader) -> Result<NodeStatus, Failure> {
+    let Some(write) = gateway.recent_write.get() else { return reader.request_status() };
+
+    let mut delay = FIRST_POLL_DELAY;
+    loop {
+        let status = reader.request_status()?;
+        let time_left = write.wait_until.saturating_duration_since(Instant::now());
+        if status.applied >= write.index || time_left.is_zero() {
+            return Ok(status);
+        }
+
+        thread::sleep(delay.min(time_left));
+        delay += delay / 2;
+    }
 }
 
 /// Fails if the node was not ready to send the list, or if the list was too large to fetch.

@@ -41,6 +41,7 @@ pub fn write(gateway: &Gateway, target: Target, key: &str, body: &[u8]) -> Resul
 
     let mut response = Response::new(204, String::new());
     if let Some(entry_id) = entry_id {
+        gateway.recent_write.record(entry_id.index, Instant::now());
         response = response.with("Raft-Entry", entry_id);
     }
     Ok(response)

@@ -2,6 +2,7 @@
 //! university assignment that this project implements. The unit tests for HTTP parsing are in `src/http`.
 
 mod experiment;
+mod read_after_write;
 mod write_order;
 
 use std::io::{Read, Write};
