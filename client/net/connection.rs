@@ -26,6 +26,10 @@ const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --li
 /// The start of the error message for a reply in another protocol. [`is_other_service`] recognizes such an error by
 /// this text, because a new variant of the public [`NoAnswerKind`] would break programs that use the library.
 const OTHER_SERVICE: &str = "another service answers";
+/// The start of the message of a [`local_error`], which is recognized in the same way.
+const LOCAL_ERROR: &str = "this program has run out of resources";
+/// The error codes for too many open files: `WSAEMFILE`, or `ENFILE` and `EMFILE`. They have no `ErrorKind`.
+const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[10024] } else { &[23, 24] };
 
 pub struct Connection {
     /// Owns the socket, and splits the received bytes into lines.
@@ -163,10 +167,10 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
     let host_and_port = address.to_string();
     let spawned = start_thread("resolve", move || {
         // The send fails only if `resolve` has already timed out.
-        let _ = sender.send(host_and_port.to_socket_addrs());
+        let _ = sender.send(look_up(&host_and_port));
     });
     if let Err(failure) = spawned {
-        return Err(failure.message().into());
+        return Err(local_error(failure.message()));
     }
 
     let Ok(lookup_result) = receiver.recv_timeout(timeout) else {
@@ -175,9 +179,20 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
         let message = "name lookup timed out (stopped, disconnected, or a slow name server)";
         return Err(NoAnswer { why: NoAnswerKind::NoSuchName, words: message.to_string() });
     };
-    match lookup_result {
-        Ok(socket_addresses) => Ok(socket_addresses.collect()),
-        Err(_) => Err(NoAnswerKind::NoSuchName.into()),
+    lookup_result
+}
+
+fn look_up(host_and_port: &str) -> Result<Vec<SocketAddr>, NoAnswer> {
+    if let Ok(socket_addresses) = host_and_port.to_socket_addrs() {
+        return Ok(socket_addresses.collect());
+    }
+
+    // If glibc cannot open its configuration, it reports an unknown name, and only `errno` has the cause.
+    let cause = io::Error::last_os_error();
+    if is_out_of_resources(&cause) {
+        Err(local_error(&cause.to_string()))
+    } else {
+        Err(NoAnswerKind::NoSuchName.into())
     }
 }
 
@@ -206,6 +221,10 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
 
 /// Selects the error to report after all attempts to connect have failed.
 fn most_informative_error(errors: &[NoAnswer]) -> NoAnswer {
+    // The node may be at the address that could not be tried.
+    if let Some(local) = errors.iter().find(|error| is_local_error(error)) {
+        return local.clone();
+    }
     // "Connection refused" says the most: the host is reachable, but the node is not running.
     if let Some(refused) = errors.iter().find(|error| error.why == NoAnswerKind::Refused) {
         return refused.clone();
@@ -241,9 +260,26 @@ pub fn is_other_service(error: &NoAnswer) -> bool {
     error.words.contains(OTHER_SERVICE)
 }
 
+/// Returns the error for a node that was not asked, because this program could not get a socket, a thread or memory.
+pub fn local_error(cause: &str) -> NoAnswer {
+    format!("{LOCAL_ERROR}: {cause}").into()
+}
+
+pub fn is_local_error(message: &str) -> bool {
+    message.contains(LOCAL_ERROR)
+}
+
+fn is_out_of_resources(error: &io::Error) -> bool {
+    let has_too_many_files = error.raw_os_error().is_some_and(|code| TOO_MANY_FILES.contains(&code));
+    has_too_many_files || error.kind() == io::ErrorKind::OutOfMemory
+}
+
 fn classify_error(error: &io::Error) -> NoAnswer {
     if is_timeout(error) {
         return NoAnswerKind::Silent.into();
+    }
+    if is_out_of_resources(error) {
+        return local_error(&error.to_string());
     }
 
     match error.kind() {

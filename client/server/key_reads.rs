@@ -16,7 +16,7 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::{Answer, Freshness, NodeStatus};
 
 use super::gateway::Gateway;
-use super::response::{error_response, json_response, node_down_response};
+use super::response::{error_response, json_response, node_down_response, retry_later_response};
 use crate::net::pages::{CHANGING_LIST_HELP, PageReader, ResponsePage};
 use crate::terminal::output::Failure;
 
@@ -169,8 +169,4 @@ fn failed_read_response(target: Target, failure: &Failure) -> Response {
         Target::One(node) => node_down_response(node, failure.message()),
         _ => retry_later_response(failure.message()),
     }
-}
-
-fn retry_later_response(reason: &str) -> Response {
-    error_response(503, reason).with("Retry-After", 1)
 }

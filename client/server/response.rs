@@ -6,6 +6,8 @@ use raft_lab::http::Response;
 use raft_lab::types::NodeId;
 
 use super::pool::WriteError;
+use crate::net::advice::LOCAL_ERROR_HELP;
+use crate::net::connection::is_local_error;
 use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
@@ -31,6 +33,10 @@ pub fn error_response(status: u16, reason: impl Into<String>) -> Response {
     json_response(status, members! { error: reason.into() })
 }
 
+pub fn retry_later_response(reason: &str) -> Response {
+    error_response(503, reason).with("Retry-After", 1)
+}
+
 /// Returns 507 (Insufficient Storage) if the cluster has rejected the write, and 503 (Service Unavailable) if the
 /// cluster has not confirmed it.
 pub fn failed_write_response(error: &WriteError) -> Response {
@@ -47,10 +53,13 @@ pub fn failed_write_response(error: &WriteError) -> Response {
     response.with("Retry-After", 1)
 }
 
-/// Returns the response for a request whose node is unreachable.
+/// Returns the response for a request whose node is unreachable, or could not be asked.
 pub fn node_down_response(node: NodeId, reason: &str) -> Response {
-    let help = "start it if it is stopped, or use the port of another node";
-    let message = format!("{node} does not answer: {reason}; help: {help}");
+    let message = if is_local_error(reason) {
+        format!("the web server could not ask {node}: {reason}; {LOCAL_ERROR_HELP}")
+    } else {
+        format!("{node} does not answer: {reason}; help: start it if it is stopped, or use the port of another node")
+    };
 
     let body = members! { error: message, node: Json::string(node), why: reason };
     json_response(503, body).with("Retry-After", 1)

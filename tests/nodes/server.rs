@@ -1,6 +1,7 @@
 //! Tests the HTTP service that `client web` runs. The tests send invalid requests, and the example requests from the
 //! university assignment that this project implements. The unit tests for HTTP parsing are in `src/http`.
 
+mod connections;
 mod experiment;
 mod read_after_write;
 mod write_order;

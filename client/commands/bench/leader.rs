@@ -19,7 +19,7 @@ use crate::terminal::output::Failure;
 
 /// If any node is running, waits for a leader, so that the benchmark does not measure an election.
 pub fn wait_for_leader(options: &Options) {
-    let polled_nodes = poll_all(options);
+    let Ok(polled_nodes) = poll_all(options) else { return };
     let answering_node_count = statuses_of(&polled_nodes).count();
     if answering_node_count == 0 {
         return;

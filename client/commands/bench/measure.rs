@@ -42,7 +42,7 @@ pub fn run_clients(
     let remaining_warm_up = workload.measure_from.saturating_duration_since(Instant::now());
     thread::sleep(remaining_warm_up);
     let poll_at_start = match early_poll {
-        Some(poll) => poll,
+        Some(poll) => Ok(poll),
         None => poll_all(&workload.options),
     };
 
@@ -55,7 +55,10 @@ pub fn run_clients(
 
     let results = join_clients(clients);
     let seconds = measured_seconds(workload, &results);
-    let costs = compute_costs(&poll_at_start, &poll_at_end);
+    let costs = match (poll_at_start, poll_at_end) {
+        (Ok(before), Ok(after)) => compute_costs(&before, &after),
+        _ => Err("the client could not ask the nodes"),
+    };
     Ok(Measurement { seconds, costs, results })
 }
 

@@ -63,7 +63,7 @@ JSON fields:
   Busy node only  busy (why the node rejects all reads and writes)
   No answer       node, up, error
 
-The exit code is 1 if no node answered.
+The exit code is 1 if no node answered, or if the client could not ask them all.
 ",
     flags: &[("--json", None)],
     action: Action::WithCluster(run),
@@ -72,7 +72,7 @@ The exit code is 1 if no node answered.
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("status")?;
 
-    let mut nodes = poll_all(options);
+    let mut nodes = poll_all(options)?;
     for node in &mut nodes {
         node.query_details();
     }

@@ -21,7 +21,7 @@ use super::endpoints::{
     unanswered_endpoints,
 };
 use crate::net::advice::{UnreachableNodes, majority_help, specific_help, status_help};
-use crate::net::connection::Connection;
+use crate::net::connection::{Connection, is_local_error};
 use crate::terminal::options::{Audience, Options};
 
 const NODE_NOT_FOUND: &str = "not found at any address of the cluster";
@@ -55,6 +55,11 @@ pub fn timeout_error(route: &Route<Connection>, options: &Options) -> TimeoutErr
 }
 
 fn describe_outcome(route: &Route<Connection>) -> String {
+    let mut endpoints = relevant_endpoints(route).into_iter();
+    if endpoints.any(|endpoint| is_local_error(&endpoint_problem(route, endpoint))) {
+        return "the request was not completed".to_string();
+    }
+
     match route.whom {
         Target::Anybody if has_unready_node(route) => "no node was ready".to_string(),
         Target::Anybody => "no node answered".to_string(),

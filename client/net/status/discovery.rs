@@ -12,7 +12,7 @@ use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::types::MAX_CLUSTER_SIZE;
 
-use super::poll::{PolledNode, StopEarly, poll_once, statuses_of};
+use super::poll::{PolledNode, StopEarly, check_all_were_asked, poll_once, statuses_of};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 use crate::terminal::runner::FIRST_LOCAL_PORT;
@@ -48,6 +48,7 @@ pub fn discover_cluster(
         if let Some(status) = statuses_of(&polled_nodes).next() {
             break status.size;
         }
+        check_all_were_asked(&polled_nodes)?;
 
         // If no host name resolves, Compose is not in use. That does not follow in a container, where the names of
         // stopped nodes also fail to resolve.
@@ -94,6 +95,7 @@ fn discover_local(first_port: u16, timeout: Duration) -> Result<Cluster, Failure
         }
     }
 
+    check_all_were_asked(&polled_nodes)?;
     Err(no_cluster_error(first_port))
 }
 

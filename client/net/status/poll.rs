@@ -14,10 +14,10 @@ use raft_lab::types::{ClusterId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 
-use crate::net::connection::Connection;
+use crate::net::connection::{Connection, is_local_error, local_error};
 use crate::net::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
-use crate::terminal::output::print_stderr;
+use crate::terminal::output::{Failure, print_stderr};
 
 /// A poll waits this much longer than the timeout of its threads, so that their errors are received.
 const THREAD_GRACE_PERIOD: Duration = Duration::from_millis(200);
@@ -38,6 +38,23 @@ pub struct PolledNode {
     pub connection: Option<Connection>,
     /// False once the thread has reported a reply or an early failure. A retry with a longer timeout is then pointless.
     may_need_more_time: bool,
+}
+
+impl PolledNode {
+    /// Stores the result of the node's thread, which has arrived after `elapsed` of the poll's `timeout`.
+    fn record(&mut self, result: Result<(Connection, NodeStatus), NoAnswer>, elapsed: Duration, timeout: Duration) {
+        match result {
+            Ok((connection, status)) => {
+                self.connection = Some(connection);
+                self.status = Ok(status);
+                self.may_need_more_time = false;
+            }
+            Err(error) => {
+                self.status = Err(error);
+                self.may_need_more_time = elapsed >= timeout.mul_f32(EARLY_FAILURE_FRACTION);
+            }
+        }
+    }
 }
 
 /// The parts of a node's state that its status does not include.
@@ -85,11 +102,23 @@ struct ThreadResult {
 }
 
 /// Polls all nodes in parallel. A node that does not reply in time appears in the result with an error.
-pub fn poll_all(options: &Options) -> Vec<PolledNode> {
-    poll_with_retries(options, StopEarly::Never)
+pub fn poll_all(options: &Options) -> Result<Vec<PolledNode>, Failure> {
+    let polled_nodes = poll_with_retries(options, StopEarly::Never);
+    check_all_were_asked(&polled_nodes)?;
+    Ok(polled_nodes)
 }
 
-/// Finds the node with the given id. Polls all addresses, because the user's list need not be ordered by node id.
+/// Fails if this program could not ask a node. That node must not be taken to be down.
+pub(super) fn check_all_were_asked(polled_nodes: &[PolledNode]) -> Result<(), Failure> {
+    let mut errors = polled_nodes.iter().filter_map(|polled| polled.status.as_ref().err());
+    match errors.find(|error| is_local_error(error)) {
+        Some(error) => Err(Failure::Failed(error.to_string())),
+        None => Ok(()),
+    }
+}
+
+/// Finds the node with the given id. Asks its listed address first. If the node is not found there, asks the other
+/// addresses, because the user's list need not be ordered by node id.
 pub fn poll_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
     let polled_nodes = poll_with_retries(options, StopEarly::OnReplyFrom(node));
     let found = polled_nodes.into_iter().find(|polled| polled.node == node);
@@ -148,35 +177,46 @@ fn print_wait_notice_once(max_wait: Duration) {
     NOTICE.call_once(|| print_stderr(format_args!("client: no answer yet; waiting up to {seconds} s\n")));
 }
 
-/// Polls all nodes in parallel, without retries. The result has one element per address, in the order of `cluster`.
+/// Polls the nodes in parallel, without retries. Returns one element per polled address, in the order of `cluster`.
 pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEarly) -> Vec<PolledNode> {
     let (sender, receiver) = channel();
     let started_at = Instant::now();
+
+    // The thread for a frozen node keeps its socket open until the timeout, so start no more threads than needed.
+    let mut polled_first = None;
+    if let StopEarly::OnReplyFrom(wanted_id) = stop_early
+        && let Some(address) = cluster.address(wanted_id)
+    {
+        let mut polled = start_polling(wanted_id, address, timeout, &sender);
+        // Leave half of the time for the other addresses.
+        if let Ok(ThreadResult { result, .. }) = receiver.recv_timeout(timeout / 2) {
+            polled.record(result, started_at.elapsed(), timeout);
+        }
+        if stop_early.is_triggered_by(&polled) {
+            return vec![polled];
+        }
+        polled_first = Some(polled);
+    }
+
+    let thread_timeout = timeout.saturating_sub(started_at.elapsed());
     let mut polled_nodes = Vec::new();
     for (listed_id, address) in cluster.members() {
-        let polled = start_polling(listed_id, address, timeout, sender.clone());
+        let polled = match polled_first.take_if(|polled| polled.node == listed_id) {
+            Some(polled) => polled,
+            None => start_polling(listed_id, address, thread_timeout, &sender),
+        };
         polled_nodes.push(polled);
     }
     // Now only the threads have senders, so the channel closes when all of them have finished.
     drop(sender);
 
-    let deadline = Instant::now() + timeout + THREAD_GRACE_PERIOD;
+    let deadline = Instant::now() + thread_timeout + THREAD_GRACE_PERIOD;
     loop {
         let time_left = deadline.saturating_duration_since(Instant::now());
         let Ok(ThreadResult { listed_id, result }) = receiver.recv_timeout(time_left) else { break };
         let Some(polled) = polled_nodes.iter_mut().find(|polled| polled.node == listed_id) else { continue };
 
-        match result {
-            Ok((connection, status)) => {
-                polled.connection = Some(connection);
-                polled.status = Ok(status);
-                polled.may_need_more_time = false;
-            }
-            Err(error) => {
-                polled.status = Err(error);
-                polled.may_need_more_time = started_at.elapsed() >= timeout.mul_f32(EARLY_FAILURE_FRACTION);
-            }
-        }
+        polled.record(result, started_at.elapsed(), timeout);
         if stop_early.is_triggered_by(polled) {
             break;
         }
@@ -188,22 +228,22 @@ pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEa
 
 /// Starts a thread that requests the status at `address`. The thread is detached, so a late reply does not delay the
 /// caller. Returns a placeholder whose status is an error, to be replaced when the thread's result arrives.
-fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: Sender<ThreadResult>) -> PolledNode {
+fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: &Sender<ThreadResult>) -> PolledNode {
     let address_for_thread = address.to_string();
+    let sender_for_thread = sender.clone();
     let spawned = start_thread("status", move || {
         let result = connect_with_status(&address_for_thread, timeout);
         // The send fails if the poll has already ended.
-        let _ = sender.send(ThreadResult { listed_id, result });
+        let _ = sender_for_thread.send(ThreadResult { listed_id, result });
     });
+    if let Err(failure) = spawned {
+        let _ = sender.send(ThreadResult { listed_id, result: Err(local_error(failure.message())) });
+    }
 
-    let error_until_reply = match spawned {
-        Ok(_) => NoAnswer::from(NoAnswerKind::Silent),
-        Err(failure) => NoAnswer::from(format!("not asked: {}", failure.message())),
-    };
     PolledNode {
         node: listed_id,
         address: address.to_string(),
-        status: Err(error_until_reply),
+        status: Err(NoAnswerKind::Silent.into()),
         details: NodeDetails::default(),
         connection: None,
         may_need_more_time: true,

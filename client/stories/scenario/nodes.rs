@@ -71,7 +71,7 @@ impl ScenarioNodes {
     /// Attaches to an existing cluster, and waits until the log output of each reachable node is being streamed.
     pub fn attach(options: &Options) -> Result<ScenarioNodes, Failure> {
         // The user may list the addresses in any order, so ask each node for its id.
-        let polled = poll_all(options);
+        let polled = poll_all(options)?;
         let cluster = cluster_of(&polled)?;
 
         // Watch only the reachable nodes. A thread that watches a stopped node keeps trying to connect, so it would

@@ -47,7 +47,7 @@ impl SplitPlan {
     /// Asks the nodes for their status, and gives each running node a role. If `requested_candidates` is empty, all
     /// running followers become candidates.
     pub fn assign_roles(options: &Options, requested_candidates: &[NodeId]) -> Result<SplitPlan, Failure> {
-        let polled = poll_all(options);
+        let polled = poll_all(options)?;
         let leader = find_leader_status(statuses_of(&polled)).map(|status| status.node);
         if let Some(leader) = leader
             && requested_candidates.contains(&leader)

@@ -113,7 +113,7 @@ impl<C> Endpoint<C> {
         self.not_ready.as_ref().map(|reply| reply.reason.as_str())
     }
 
-    fn has_probe_result(&self) -> bool {
+    pub(super) fn has_probe_result(&self) -> bool {
         !matches!(self.latest_probe, ProbeResult::Unknown)
     }
 

@@ -74,6 +74,8 @@ pub struct Route<C> {
     pub retries: bool,
 
     endpoints: Endpoints<C>,
+    /// The ids in the user's list, in the order of the endpoints. They may be wrong.
+    listed_ids: Vec<NodeId>,
     /// `None` while the client searches for a node.
     link: Option<Link<C>>,
     /// How slow the recent attempts were: the most probes that found the node healthy while one reply was pending.
@@ -97,6 +99,7 @@ impl<C> Route<C> {
             whom: target,
             retries: true,
             endpoints: Endpoints::new(cluster),
+            listed_ids: cluster.members().map(|(node, _)| node).collect(),
             link: None,
             peak_healthy_probes: 0,
             timeout,
@@ -178,12 +181,25 @@ impl<C> Route<C> {
     fn probe_due_at(&self, endpoint_index: usize) -> Duration {
         let schedule = &self.endpoints.all[endpoint_index].probe_schedule;
         if self.link.is_none() {
-            return schedule.next_due_at(SEARCH_INTERVAL);
+            return schedule.next_due_at(SEARCH_INTERVAL).max(self.earliest_search_probe(endpoint_index));
         }
 
         // No probes are needed while the connected node keeps sending data.
         let not_before = self.quiet_since + CHECK_INTERVAL;
         schedule.next_due_at(CHECK_INTERVAL).max(not_before)
+    }
+
+    /// A request for one node first probes only its listed address. The other probes are rarely needed, and that of a
+    /// frozen node would keep its socket open long after the request.
+    fn earliest_search_probe(&self, endpoint_index: usize) -> Duration {
+        if let Target::One(node) | Target::OneAsLeader(node) = self.whom
+            && let Some(listed_index) = self.listed_ids.iter().position(|listed_id| *listed_id == node)
+            && listed_index != endpoint_index
+            && !self.endpoints.all[listed_index].has_probe_result()
+        {
+            return self.started_at + SELECTION_TIMEOUT.min(self.timeout / 2);
+        }
+        Duration::ZERO
     }
 
     /// Returns a step that waits until `wake_at` at the latest. With a link, the step first sends any new requests.

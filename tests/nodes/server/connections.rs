@@ -1,0 +1,82 @@
+//! Tests which connections the web server opens for a request, and what it reports if it cannot open one.
+
+use super::*;
+use crate::common::client_harness::{Reply, SESSION_REPLY};
+
+fn mock_follower() -> MockNode {
+    MockNode::with_status(FOLLOWER_STATUS, |line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
+        _ => reply_line("redirect node_1 127.0.0.1:1"),
+    })
+}
+
+#[test]
+fn request_for_one_node_does_not_ask_the_others() {
+    const ROUNDS: usize = 30;
+    let frozen = MockNode::new(|_| Reply::Hang);
+    let follower = mock_follower();
+    let web = WebServer::start_for_cluster(&format!("{},{}", frozen.address, follower.address), 2, &[]);
+
+    for _ in 0..ROUNDS {
+        web.get(2, "/admin/status").expect_status(200);
+        let error = web.post(2, "/keys/a?only=node", r#"{"type":"PUT","value":"ü"}"#).error();
+        assert!(error.contains("is not the leader"), "{error}");
+    }
+
+    // If this machine stalls, the listed address seems slow, and the server does ask the others.
+    let count = frozen.requests().iter().filter(|line| *line == "status").count();
+    assert!(count < ROUNDS / 2, "the other node was asked {count} times");
+}
+
+#[test]
+fn node_is_found_if_its_listed_address_is_silent() {
+    let frozen = MockNode::new(|_| Reply::Hang);
+    let follower = mock_follower();
+    let web = WebServer::start_for_cluster(&format!("{},{}", follower.address, frozen.address), 2, &[]);
+
+    assert!(web.get(2, "/admin/status").expect_status(200).body.contains(r#""self":"node_2:"#));
+}
+
+#[test]
+#[cfg(target_os = "linux")] // ulimit -n
+fn lack_of_file_descriptors_is_not_blamed_on_node() {
+    let cluster = TestCluster::start(1);
+    cluster.append("grüße");
+
+    for host in ["127.0.0.1", "localhost"] {
+        let port = find_free_port_range(1);
+        let node_address = format!("{host}:{}", cluster.address(1).port());
+        let mut shell = clean_command("sh");
+        shell.args(["-c", r#"ulimit -n 16; exec "$0" "$@""#, &binary_path("client"), "--cluster", &node_address]);
+        shell.args(["web", "--stop-with-stdin", "--http-base", &port.to_string()]);
+        let child = shell.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+        let web = WebServer::from_process(child, port);
+
+        let connect =
+            || wait_until("the server listens", || TcpStream::connect(web.address(1)), Result::is_ok).unwrap();
+        let page = connect();
+        wait_until("the server watches the node", || get_body(&page, "/page/news"), |body| body.contains("webHeard"));
+
+        // The server accepts the first connections, and the later ones use up its file descriptors.
+        let connections: Vec<TcpStream> = (0..20).map(|_| connect()).collect();
+        for (stream, path) in connections.iter().zip(["/admin/status", "/admin/cluster", "/keys/a"]) {
+            let body = wait_until("the request fails", || get_body(stream, path), |body| body.contains(r#""error""#));
+            assert!(body.contains("run out of resources: Too many open files"), "{host}{path}: {body}");
+            assert!(!body.contains("does not answer") && !body.contains(r#""up""#), "{host}{path}: {body}");
+        }
+    }
+}
+
+/// Sends a GET request, and keeps the connection open.
+#[cfg(target_os = "linux")]
+fn get_body(mut stream: &TcpStream, path: &str) -> String {
+    use std::io::{BufRead, BufReader};
+
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
+    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n").as_bytes()).unwrap();
+
+    let mut reader = BufReader::new(stream);
+    let head: Vec<String> = (&mut reader).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+    let length = head.iter().find_map(|line| line.strip_prefix("Content-Length: ")).unwrap();
+    std::io::read_to_string(reader.take(length.parse().unwrap())).unwrap()
+}
