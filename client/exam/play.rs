@@ -6,6 +6,8 @@ use std::io;
 use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
 
+use raft_lab::stdio;
+
 use crate::exam::stories::STUDENT_STORIES;
 use crate::exam::student::processes::Python;
 use crate::exam::student::rules::Violation;
@@ -46,7 +48,7 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
 }
 
 fn play_from_stdin(python: &Arc<Python>, path: PathBuf, arguments: &Arguments) -> Result<(), Failure> {
-    let story = stories::load_story(io::stdin().lock(), "standard input")?;
+    let story = stories::load_story(stdio::stdin(), "standard input")?;
     let mut player = StudentPlayer::new(python, path)?;
     if arguments.has("--json") {
         let json = player.play(&story);

@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader, ErrorKind, IsTerminal, Read};
 use std::thread;
 use std::time::Duration;
 
+use raft_lab::stdio;
 use raft_lab::types::NodeId;
 
 use crate::net::thread::start_thread;
@@ -42,7 +43,7 @@ pub fn listen(on_command: impl Fn(ConsoleCommand) -> bool + Send + 'static) -> R
 fn read_commands(on_command: impl Fn(ConsoleCommand) -> bool) {
     let mut input: Box<dyn BufRead> = match ForegroundTerminal::open() {
         Some(terminal) => Box::new(BufReader::new(terminal)),
-        None => Box::new(io::stdin().lock()),
+        None => Box::new(stdio::stdin()),
     };
 
     while let Some(line) = read_line(&mut input) {

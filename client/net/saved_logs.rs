@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io::BufReader;
 use std::path::Path;
 
+use raft_lab::stdio;
 use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 
 use crate::terminal::container;
@@ -41,7 +42,7 @@ pub fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, 
         }
 
         if name == "-" {
-            reader.read("(stdin)", io::stdin().lock()).map_err(to_failure)?;
+            reader.read("(stdin)", stdio::stdin()).map_err(to_failure)?;
         } else {
             let file = open_file(name)?;
             reader.read(name, BufReader::new(file)).map_err(to_failure)?;

@@ -7,7 +7,7 @@
 
 use std::env;
 use std::fs;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::{self, Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use raft_lab::files;
 use raft_lab::program::current_exe_command;
+use raft_lab::stdio;
 use raft_lab::text::random::Random;
 
 use crate::net::thread::spawn_error;
@@ -116,7 +117,7 @@ pub fn run_cleanup_process() -> Result<(), Failure> {
 
     // Wait until standard input closes. The parent writes to it only on a normal shutdown.
     let mut message = Vec::new();
-    let _ = io::stdin().read_to_end(&mut message);
+    let _ = stdio::stdin().read_to_end(&mut message);
     let is_normal_shutdown = !message.is_empty();
 
     if is_normal_shutdown {

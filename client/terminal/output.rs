@@ -10,6 +10,7 @@ use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 
 use raft_lab::event::paint::is_ansi_terminal;
+use raft_lab::stdio;
 
 pub const EXIT_SUCCESS: u8 = 0;
 pub const EXIT_FAILURE: u8 = 1;
@@ -115,7 +116,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
 }
 
 fn write_to_stdout(text: &str) -> io::Result<()> {
-    let mut stdout = io::stdout().lock();
+    let mut stdout = stdio::stdout();
     stdout.write_all(text.as_bytes())?;
     stdout.flush()
 }
@@ -144,7 +145,7 @@ pub fn repeat_on_terminal(text: &str) {
 
 /// Writes to standard error, ignoring write errors.
 pub fn print_stderr(text: impl Display) {
-    let mut stderr = io::stderr().lock();
+    let mut stderr = stdio::stderr();
     let _ = write!(stderr, "{text}").and_then(|()| stderr.flush());
 }
 

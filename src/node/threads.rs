@@ -7,6 +7,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use super::limits::SMALL_STACK;
+use crate::stdio;
 
 /// Prints one line to standard error and exits with code 1.
 pub fn fatal(text: &str) -> ! {
@@ -17,7 +18,7 @@ pub fn fatal(text: &str) -> ! {
     let (done_tx, done_rx) = channel();
     let line_copy = line.clone();
     let spawned = spawn("last-words", SMALL_STACK, move || {
-        let _ = io::stderr().write_all(line_copy.as_bytes());
+        let _ = stdio::stderr().write_all(line_copy.as_bytes());
         let _ = done_tx.send(());
     });
 
@@ -25,7 +26,7 @@ pub fn fatal(text: &str) -> ! {
         let _ = done_rx.recv_timeout(Duration::from_secs(1));
     } else {
         // The thread could not be started, so this one has to write.
-        let _ = io::stderr().write_all(line.as_bytes());
+        let _ = stdio::stderr().write_all(line.as_bytes());
     }
     exit(1)
 }
@@ -57,7 +58,7 @@ pub fn spawn<T: Send + 'static>(
 pub fn exit_on_stdin_close(before_exit: impl FnOnce() + Send + 'static) -> Result<(), String> {
     spawn("stdin", SMALL_STACK, || {
         // Discard all input until the end of the file.
-        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        let _ = io::copy(&mut stdio::stdin(), &mut io::sink());
 
         before_exit();
         exit(0)

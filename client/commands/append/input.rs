@@ -58,17 +58,17 @@ impl InputError {
     }
 }
 
-/// Starts a thread that converts each line of `input` into a change. With a separate thread, the caller can print
+/// Starts a thread that converts each input line into a change. With a separate thread, the caller can print
 /// replies while it waits for more input.
-pub fn spawn_input_reader(
-    input: impl Read + Send + 'static,
+pub fn spawn_input_reader<R: Read>(
+    open_input: impl FnOnce() -> R + Send + 'static,
     format: LineFormat,
     key: Option<&str>,
 ) -> Result<ChangeReceiver, Failure> {
     let (sender, receiver) = sync_channel(READ_AHEAD_CHANGES);
     let key = key.map(str::to_string);
 
-    start_thread("input", move || convert_lines(input, format, key.as_deref(), &sender))?;
+    start_thread("input", move || convert_lines(open_input(), format, key.as_deref(), &sender))?;
     Ok(receiver)
 }
 
@@ -221,7 +221,8 @@ mod tests {
 
     fn read_as(format: LineFormat, input: &[u8]) -> Vec<Result<String, String>> {
         let text_of = |change| if let Change::Append(text) = change { text.to_string() } else { String::new() };
-        spawn_input_reader(std::io::Cursor::new(input.to_vec()), format, None)
+        let input = std::io::Cursor::new(input.to_vec());
+        spawn_input_reader(|| input, format, None)
             .unwrap()
             .into_iter()
             .map(|line| line.map(text_of).map_err(|error| error.not_appended_message()))

@@ -12,10 +12,10 @@ mod input;
 mod pipeline;
 mod resume;
 
-use std::io;
 use std::sync::mpsc::channel;
 
 use raft_lab::session::change::Change;
+use raft_lab::stdio;
 use raft_lab::types::WriteKind;
 
 use crate::net::writer::{ResumeToken, Writer};
@@ -122,7 +122,7 @@ fn append_stdin_lines(mut writer: Writer, arguments: &Arguments) -> Result<(), F
     let resume_token = parse_resume_option(arguments)?;
     writer.on_session_opened = Some(print_resume_hint);
 
-    let changes = spawn_input_reader(io::stdin(), line_format(arguments), key)?;
+    let changes = spawn_input_reader(stdio::stdin, line_format(arguments), key)?;
     let mut resume_checker = None;
     if let Some(token) = resume_token {
         resume_checker = Some(ResumeChecker::start(&mut writer, token, key, &changes)?);

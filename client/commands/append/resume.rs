@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn invalid_old_line_is_reported_as_different_input() {
-        let input = spawn_input_reader(&b"\xff\n"[..], LineFormat::Plain, None).unwrap();
+        let input = spawn_input_reader(|| &b"\xff\n"[..], LineFormat::Plain, None).unwrap();
 
         let failure = receive_old_line(&input, 1, 2).unwrap_err();
         assert_eq!(

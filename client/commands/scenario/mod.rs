@@ -18,6 +18,8 @@ use self::config::ScenarioConfig;
 use self::execution::{Outcome, run_scenario};
 use self::log_files::LogFiles;
 use self::selection::{load_scenarios, print_builtin_scenarios};
+use raft_lab::stdio;
+
 use crate::stories::scenario::narrator::MAX_INPUT_BYTES;
 use crate::stories::scenario::runnable_story::RunnableStory;
 use crate::terminal::options::{Action, Arguments, Command, Options};
@@ -98,7 +100,7 @@ fn ask_for_selectors() -> Result<Vec<String>, Failure> {
 
     print("\nEnter a number or a name, or nothing to exit: ")?;
     let mut answer = String::new();
-    let mut input = io::stdin().lock().take(MAX_INPUT_BYTES);
+    let mut input = stdio::stdin().take(MAX_INPUT_BYTES);
     input.read_line(&mut answer).map_err(|error| Failure::Failed(format!("cannot read from the terminal: {error}")))?;
 
     Ok(answer.split_whitespace().map(str::to_string).collect())

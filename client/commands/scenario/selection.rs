@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::io;
 
+use raft_lab::stdio;
 use raft_lab::text::number;
 
 use crate::stories::level::LEVELS;
@@ -85,7 +86,7 @@ fn parse_scenario(name: &str, text: &str) -> Result<RunnableStory, Failure> {
 
 fn read_file_or_stdin(selector: &str) -> Result<String, Failure> {
     if selector == "-" {
-        return stories::load_story(io::stdin().lock(), "standard input");
+        return stories::load_story(stdio::stdin(), "standard input");
     }
 
     match File::open(selector) {

@@ -17,6 +17,7 @@ mod test_filters;
 use std::fs::File;
 use std::io::{self, Read};
 
+use raft_lab::stdio;
 use raft_lab::text::utf16::in_utf8;
 
 use crate::terminal::container;
@@ -36,7 +37,7 @@ pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
 fn read_list(file: &str) -> Result<String, Failure> {
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let input: Box<dyn Read> =
-        if file == "-" { Box::new(io::stdin()) } else { Box::new(File::open(file).map_err(usage_error)?) };
+        if file == "-" { Box::new(stdio::stdin()) } else { Box::new(File::open(file).map_err(usage_error)?) };
 
     // Read one byte more than the limit, to detect a longer input. `in_utf8` converts only UTF-16, and passes
     // any other bytes through.

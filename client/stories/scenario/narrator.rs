@@ -15,6 +15,7 @@ use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use raft_lab::event::EventKind;
+use raft_lab::stdio;
 use raft_lab::text::cut;
 
 use crate::net::feed::WatchedLine;
@@ -222,7 +223,7 @@ impl Narrator {
 
 fn wait_for_enter() -> Result<(), Failure> {
     let mut ignored_input = String::new();
-    match io::stdin().lock().take(MAX_INPUT_BYTES).read_line(&mut ignored_input) {
+    match stdio::stdin().take(MAX_INPUT_BYTES).read_line(&mut ignored_input) {
         Ok(_) => Ok(()),
         Err(error) => Err(Failure::Failed(format!("cannot read from the terminal: {error}"))),
     }

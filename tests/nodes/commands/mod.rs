@@ -9,6 +9,8 @@ mod columns;
 mod fault;
 mod keys;
 mod new_user;
+#[cfg(unix)]
+mod nonblocking;
 mod output_files;
 mod play;
 mod quoted;
