@@ -93,7 +93,8 @@ impl Writer {
     }
 
     /// Sends the queued changes, and waits until at least one is committed. Appends the committed changes to
-    /// `committed`. Some may have been appended even if the result is an error.
+    /// `committed`. Some may have been appended even if the result is an error. After [`Failure::Refused`], the refused
+    /// change is no longer pending, and the next call waits for the others.
     pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         // Restart the timeout, because the caller may have been blocked on its own I/O since the last call.
         self.connection.restart_timeout();
@@ -133,7 +134,11 @@ impl Writer {
                 committed.push(change);
                 Ok(())
             }
-            Outcome::Full(change, reason) => Err(write_errors::size_limit_reached(&self.changes, &change, &reason)),
+            Outcome::Full(change, reason) => {
+                // With the token of a later session, `--resume` would take the refused change to be committed.
+                self.on_session_opened = None;
+                Err(write_errors::size_limit_reached(&change, &reason))
+            }
             Outcome::SessionExpired(change, reason) if self.changes.has_lost_writes() => {
                 Err(write_errors::writes_lost(&self.changes, &change, &reason, options))
             }

@@ -26,7 +26,14 @@ const MAX_QUOTED_LINE_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Yields the changes to send, in input order. An invalid line yields an error, and nothing follows it.
-pub type ChangeReceiver = Receiver<Result<Change, InputError>>;
+pub type ChangeReceiver = Receiver<Result<InputChange, InputError>>;
+
+#[derive(Debug)]
+pub struct InputChange {
+    pub change: Change,
+    /// `None` if the change comes from the command line.
+    pub line_number: Option<u64>,
+}
 
 /// The format of the lines on standard input.
 #[derive(Clone, Copy, PartialEq)]
@@ -77,7 +84,7 @@ fn convert_lines(
     input: impl Read,
     format: LineFormat,
     key: Option<&str>,
-    sender: &SyncSender<Result<Change, InputError>>,
+    sender: &SyncSender<Result<InputChange, InputError>>,
 ) {
     // The key counts towards the size limit of an entry.
     let max_text_bytes = MAX_TEXT_BYTES - key.unwrap_or("").len();
@@ -96,7 +103,7 @@ fn convert_lines(
             }
         };
 
-        if sender.send(Ok(change)).is_err() {
+        if sender.send(Ok(InputChange { change, line_number: Some(reader.line_number) })).is_err() {
             return;
         }
     }
@@ -225,7 +232,7 @@ mod tests {
         spawn_input_reader(|| input, format, None)
             .unwrap()
             .into_iter()
-            .map(|line| line.map(text_of).map_err(|error| error.not_appended_message()))
+            .map(|line| line.map(|line| text_of(line.change)).map_err(|error| error.not_appended_message()))
             .collect()
     }
 

@@ -5,11 +5,12 @@
 //! append a string twice.
 //!
 //! `pipeline.rs` has the loop that sends the changes and prints the replies. `input.rs` reads standard input.
-//! `resume.rs` and `compare.rs` are needed only for `--resume`.
+//! `refusals.rs` reports the lines that exceed a limit. `resume.rs` and `compare.rs` are only for `--resume`.
 
 mod compare;
 mod input;
 mod pipeline;
+mod refusals;
 mod resume;
 
 use std::sync::mpsc::channel;
@@ -21,9 +22,10 @@ use raft_lab::types::WriteKind;
 use crate::net::writer::{ResumeToken, Writer};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print_stderr};
-use input::{LineFormat, build_append_change, spawn_input_reader};
+use input::{InputChange, LineFormat, build_append_change, spawn_input_reader};
 pub use pipeline::report_early_end;
 use pipeline::write_pipelined;
+use refusals::Refusals;
 use resume::ResumeChecker;
 
 pub const COMMAND: Command = Command {
@@ -34,7 +36,8 @@ client prints its index and term:
   ok 2@1 \"SET 5\"
 
 If TEXT is -, each line of standard input is appended, with up to 64 requests
-in flight.
+in flight. If a line is refused because of a size limit, the client sends no
+more, and reports the outcome of each line that it has sent.
 
 Options:
   --key KEY          Append to the list under KEY instead, and create the key if
@@ -99,12 +102,12 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
     let (sender, receiver) = channel();
     for change in changes {
         // `receiver` is still alive, so sending cannot fail.
-        let _ = sender.send(Ok(change));
+        let _ = sender.send(Ok(InputChange { change, line_number: None }));
     }
     drop(sender);
 
     let resume_checker = None;
-    write_pipelined(writer, &receiver, resume_checker, ProgressLine::hidden())
+    write_pipelined(writer, &receiver, resume_checker, Refusals::default(), ProgressLine::hidden())
 }
 
 /// Handles `client append -`.
@@ -123,12 +126,13 @@ fn append_stdin_lines(mut writer: Writer, arguments: &Arguments) -> Result<(), F
     writer.on_session_opened = Some(print_resume_hint);
 
     let changes = spawn_input_reader(stdio::stdin, line_format(arguments), key)?;
+    let mut refusals = Refusals::default();
     let mut resume_checker = None;
     if let Some(token) = resume_token {
-        resume_checker = Some(ResumeChecker::start(&mut writer, token, key, &changes)?);
+        resume_checker = Some(ResumeChecker::start(&mut writer, token, key, &changes, &mut refusals)?);
     }
 
-    write_pipelined(writer, &changes, resume_checker, ProgressLine::new())
+    write_pipelined(writer, &changes, resume_checker, refusals, ProgressLine::new())
 }
 
 /// Parses the value of `--resume`, which identifies the session of an interrupted command.

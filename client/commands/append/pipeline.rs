@@ -6,7 +6,8 @@
 //! end the loop early:
 //!
 //! - A write fails, for example with a timeout, or the check of `--resume` does. The loop ends at once.
-//! - An input line is invalid. The loop takes no further input, but still prints the replies to the pending changes.
+//! - An input line is invalid, or the cluster refuses it. The loop takes no further input, but still prints the replies
+//!   to the pending changes.
 //! - Standard output fails, as in `client append - | head -1`. The loop takes no further input, and waits for the
 //!   pending changes. The command then reports on standard error how far it got.
 
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 use raft_lab::session::changes::{CommittedChange, WINDOW};
 
 use super::input::ChangeReceiver;
+use super::refusals::{REFUSED_BEFORE_RESUME, Refusals};
 use super::resume::ResumeChecker;
 use crate::net::writer::{Writer, format_committed};
 use crate::terminal::output::{Failure, ProgressLine, print, print_stderr};
@@ -31,11 +33,12 @@ pub fn write_pipelined(
     mut writer: Writer,
     changes: &ChangeReceiver,
     mut resume_checker: Option<ResumeChecker>,
+    refusals: Refusals,
     progress: ProgressLine,
 ) -> Result<(), Failure> {
     let started_at = Instant::now();
     let mut printer = CommitPrinter { progress, committed_count: 0, output_error: None, unprinted: Vec::new() };
-    let write_result = write_until_done(&mut writer, changes, &mut resume_checker, &mut printer);
+    let write_result = write_until_done(&mut writer, changes, &mut resume_checker, refusals, &mut printer);
 
     if write_result.is_ok() && printer.committed_count == 0 {
         print_stderr(
@@ -56,6 +59,7 @@ fn write_until_done(
     writer: &mut Writer,
     changes: &ChangeReceiver,
     resume_checker: &mut Option<ResumeChecker>,
+    mut refusals: Refusals,
     printer: &mut CommitPrinter,
 ) -> Result<(), Failure> {
     let mut input_error = None;
@@ -63,8 +67,8 @@ fn write_until_done(
         let has_input_or_output_failed = input_error.is_some() || printer.output_error.is_some();
         // Send no new line until the old lines have shown that the input is the same as before.
         let is_checking_old_lines = resume_checker.as_ref().is_some_and(ResumeChecker::has_unchecked_old_lines);
-        if !has_input_or_output_failed && !is_checking_old_lines {
-            input_error = queue_changes(writer, changes).err();
+        if !has_input_or_output_failed && !is_checking_old_lines && refusals.is_empty() {
+            input_error = queue_changes(writer, changes, &mut refusals).err();
         }
         if writer.pending_count() == 0 {
             break;
@@ -78,9 +82,15 @@ fn write_until_done(
 
         // Some changes may have been committed even if the wait has failed, so print them first.
         printer.print_committed(committed);
-        wait_result?;
+        if let Err(Failure::Refused(error)) = &wait_result {
+            printer.progress.clear();
+            refusals.report(writer, if is_checking_old_lines { REFUSED_BEFORE_RESUME } else { error });
+        } else {
+            wait_result?;
+        }
     }
 
+    refusals.finish()?;
     match input_error {
         Some(error) => Err(error),
         None => Ok(()),
@@ -88,13 +98,13 @@ fn write_until_done(
 }
 
 /// Queues changes until [`WINDOW`] requests are pending. Blocks on the input only if no request is pending.
-fn queue_changes(writer: &mut Writer, changes: &ChangeReceiver) -> Result<(), Failure> {
+fn queue_changes(writer: &mut Writer, changes: &ChangeReceiver, refusals: &mut Refusals) -> Result<(), Failure> {
     while writer.pending_count() < WINDOW {
         let may_block = writer.pending_count() == 0;
         let next_input = if may_block { changes.recv().ok() } else { changes.try_recv().ok() };
 
         match next_input {
-            Some(Ok(change)) => writer.push(change),
+            Some(Ok(change)) => refusals.queue(writer, change),
             Some(Err(input_error)) => return Err(Failure::Failed(input_error.not_appended_message())),
             None => break,
         }

@@ -24,7 +24,8 @@ use raft_lab::text::shorten;
 use raft_lab::types::Index;
 
 use super::compare::{Comparison, StoredData, text_of};
-use super::input::ChangeReceiver;
+use super::input::{ChangeReceiver, InputChange};
+use super::refusals::Refusals;
 use crate::net::writer::{ResumePoint, ResumeToken, Writer};
 use crate::terminal::output::{Failure, print_stderr};
 
@@ -32,7 +33,7 @@ pub struct ResumeChecker {
     /// Reads the entries back from the leader.
     stored_data: StoredData,
     old_line_count: u64,
-    /// The number of input lines checked or skipped so far.
+    /// The number of input lines checked, skipped or refused so far.
     checked_line_count: u64,
     /// True once the user has been warned that some lines cannot be compared.
     has_warned: bool,
@@ -46,6 +47,7 @@ impl ResumeChecker {
         token: ResumeToken,
         key: Option<&str>,
         input: &ChangeReceiver,
+        refusals: &mut Refusals,
     ) -> Result<Self, Failure> {
         let ResumePoint { committed: old_line_count, skipped: skipped_line_count } = writer.resume(token)?;
         if skipped_line_count > 0 {
@@ -58,11 +60,11 @@ impl ResumeChecker {
         // The skipped lines must be in the log in order, so each search starts after the previous match.
         let mut search_from = token.min_log_index();
         for line_number in 1..=old_line_count {
-            let change = receive_old_line(input, line_number, old_line_count)?;
+            let line = receive_old_line(input, line_number, old_line_count)?;
             if line_number > skipped_line_count {
-                writer.push(change);
+                refusals.queue(writer, line);
             } else if stored_data.is_log() {
-                let found_index = find_skipped_line(&mut stored_data, search_from, line_number, &change)?;
+                let found_index = find_skipped_line(&mut stored_data, search_from, line_number, &line.change)?;
                 search_from = found_index + 1;
             }
         }
@@ -112,6 +114,9 @@ impl ResumeChecker {
         }
 
         self.checked_line_count += answered.len() as u64;
+        if matches!(wait_result, Err(Failure::Refused(_))) {
+            self.checked_line_count += 1;
+        }
         committed.extend(answered);
         wait_result
     }
@@ -130,7 +135,7 @@ impl ResumeChecker {
 }
 
 /// Takes the next line from `input`. The interrupted command has appended this line, so it must exist and be valid.
-fn receive_old_line(input: &ChangeReceiver, line_number: u64, old_line_count: u64) -> Result<Change, Failure> {
+fn receive_old_line(input: &ChangeReceiver, line_number: u64, old_line_count: u64) -> Result<InputChange, Failure> {
     let Ok(parsed_line) = input.recv() else {
         let reason =
             format!("the input ends before line {line_number}, but the session has reached line {old_line_count}");

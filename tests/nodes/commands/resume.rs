@@ -156,3 +156,44 @@ fn resume_reports_session_that_has_committed_nothing() {
         assert!(utf8(&output.stdout).lines().next().unwrap().ends_with(&format!("\"row {line}\"")), "{output:?}");
     }
 }
+
+#[test]
+fn each_sent_line_is_accounted_for_at_limit_of_list() {
+    let cluster = TestCluster::start(1);
+    let client = |arguments: &[&str]| run_client(&[&cluster.peer_list()], arguments);
+    // This leaves room for 1776 bytes.
+    for _ in 0..16 {
+        assert!(client(&["append", "--key", "a", &"x".repeat(65_425)]).status.success());
+    }
+
+    // Line 2 is blank, and lines 3 and 5 are too long.
+    let mut lines: Vec<String> = (1..=200).map(|number| format!("\"ü{number}\"")).collect();
+    lines[1].clear();
+    lines[2] = format!("\"{}\"", "3".repeat(2000));
+    lines[4] = format!("\"{}\"", "5".repeat(2000));
+    let input = lines.join("\n");
+    let flags = ["--key", "a", "--quoted"];
+    let output = spawn_append(&cluster, &flags, &input).wait_with_output().unwrap();
+    let stderr = utf8(&output.stderr);
+    assert!(output.status.code() == Some(1) && stderr.contains("a limit is reached"), "{stderr}");
+
+    let list = client(&["get", "a"]).stdout;
+    let stored: Vec<&str> = utf8(&list).lines().skip(16).collect();
+    let confirmed: Vec<&str> = utf8(&output.stdout).lines().filter_map(|line| line.rsplit(' ').next()).collect();
+    assert_eq!(confirmed, stored);
+
+    let word_after = |prefix| stderr.split_once(prefix).expect(stderr).1.split_whitespace().next().unwrap();
+    let last_sent: usize = word_after("no line after line ").parse().unwrap();
+    assert!(last_sent < 3 + 64, "{stderr}");
+    for (line, number) in lines.iter().zip(1..).filter(|(line, _)| !line.is_empty()) {
+        let is_refused = stderr.contains(&format!("line {number} was refused: {}", &line[..3]));
+        assert_eq!(is_refused != stored.contains(&line.as_str()), number <= last_sent, "line {number}: {stderr}");
+    }
+
+    assert!(client(&["put", "a"]).status.success());
+    let resumed = run_resume(&cluster, word_after("--resume "), &flags, &input);
+    let stderr = utf8(&resumed.stderr);
+    assert!(stderr.contains("line 3 was refused") && stderr.contains("--resume cannot pass"), "{stderr}");
+    assert!(resumed.status.code() == Some(1) && !stderr.contains("a limit is reached"), "{stderr}");
+    assert_eq!(utf8(&client(&["get", "a"]).stdout), "");
+}
