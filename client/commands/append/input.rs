@@ -15,7 +15,7 @@ use raft_lab::text::{Word, shorten, unquote};
 use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
 
 use crate::net::thread::start_thread;
-use crate::terminal::output::Failure;
+use crate::terminal::output::{Failure, print_stderr};
 
 /// How many changes are read ahead. [`WINDOW`] is the number of requests that may be in flight at once.
 const READ_AHEAD_CHANGES: usize = 4 * WINDOW;
@@ -90,7 +90,7 @@ fn convert_lines(
     let max_text_bytes = MAX_TEXT_BYTES - key.unwrap_or("").len();
     // Convert the input to UTF-8 if it starts with a UTF-16 byte order mark.
     let input = in_utf8(input);
-    let mut reader = TextReader { input, format, max_text_bytes, line_number: 0 };
+    let mut reader = TextReader { input, format, max_text_bytes, line_number: 0, has_warned_about_cr: false };
 
     loop {
         let change = match reader.read_text() {
@@ -125,6 +125,7 @@ struct TextReader<R> {
     max_text_bytes: usize,
     /// The number of the line that was read last. The first line has number 1.
     line_number: u64,
+    has_warned_about_cr: bool,
 }
 
 impl<R: BufRead> TextReader<R> {
@@ -178,12 +179,26 @@ impl<R: BufRead> TextReader<R> {
         }
 
         remove_line_ending(&mut bytes);
+        self.warn_once_about_cr(&bytes);
         if bytes.len() > max_bytes {
             return Err(format!("expected at most {max_bytes} bytes, got more"));
         }
 
         let line = String::from_utf8(bytes).map_err(|_| "expected UTF-8")?;
         Ok(Some(line))
+    }
+
+    /// A file with CR line endings is read as one line, which its author probably does not expect.
+    fn warn_once_about_cr(&mut self, line: &[u8]) {
+        if self.has_warned_about_cr || !line.contains(&b'\r') {
+            return;
+        }
+
+        self.has_warned_about_cr = true;
+        let number = self.line_number;
+        print_stderr(format_args!(
+            "client: line {number} contains a carriage return (CR); only LF or CRLF ends a line\n"
+        ));
     }
 }
 

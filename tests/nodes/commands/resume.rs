@@ -197,3 +197,14 @@ fn each_sent_line_is_accounted_for_at_limit_of_list() {
     assert!(resumed.status.code() == Some(1) && !stderr.contains("a limit is reached"), "{stderr}");
     assert_eq!(utf8(&client(&["get", "a"]).stdout), "");
 }
+
+#[test]
+fn carriage_return_stays_in_its_string_with_one_warning() {
+    let cluster = TestCluster::start(1);
+    let output = spawn_append(&cluster, &[], "ä\r\nb\rc\nd\re\r").wait_with_output().unwrap();
+
+    assert_eq!(cluster.wait_for_equal_logs().len(), 3);
+    assert!(output.status.success() && utf8(&output.stdout).ends_with("\"d\\re\\r\"\n"), "{output:?}");
+    let warnings: Vec<&str> = utf8(&output.stderr).lines().filter(|line| line.contains("carriage return")).collect();
+    assert!(matches!(warnings[..], [warning] if warning.starts_with("client: line 2 ")), "{output:?}");
+}
