@@ -91,7 +91,7 @@ impl<L: AsRef<str>> Batches<L> {
                     new_links.remove(&link);
                 }
             }
-            FeedItem::Backlog(_) | FeedItem::Exited { .. } => {}
+            FeedItem::Backlog(_) | FeedItem::Missed { .. } | FeedItem::Exited { .. } => {}
         }
     }
 

@@ -13,6 +13,7 @@
 //!
 //! In the request, `past` asks for the backlog, and `marks` for the line number and checksum that end each line.
 
+mod backlog;
 mod batch;
 mod line;
 
@@ -28,7 +29,8 @@ use raft_lab::wire::client::{Answer, ErrorCode, Request};
 use crate::net::connection::Connection;
 use crate::net::thread::start_thread;
 use crate::terminal::options::DEFAULT_TIMEOUT;
-use crate::terminal::output::Failure;
+use crate::terminal::output::{Failure, pluralize};
+use backlog::{count_lines_between, count_old_lines};
 pub use batch::{MAX_BATCH_LEN, receive_batch};
 pub use line::{WatchedLine, parse_and_sort_lines};
 
@@ -42,8 +44,10 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum FeedItem<L = WatchedLine> {
     /// A line that the node has logged.
     Line(NodeId, L),
-    /// The lines that a node logged before the first connection. Sent only with [`BacklogAs::OneItem`].
+    /// The lines that a node logged before the watch began. Sent only with [`BacklogAs::OneItem`].
     Backlog(Vec<String>),
+    /// This many lines were lost at a reconnect, because they were no longer in the node's backlog.
+    Missed { node: NodeId, count: u64 },
     /// The client has connected to the node. This item is sent after the node's backlog.
     Connected(NodeId),
     /// The client has no connection to the node. Lines may be lost until the client reconnects.
@@ -58,8 +62,8 @@ pub enum FeedItem<L = WatchedLine> {
 pub enum BacklogAs {
     /// One [`FeedItem::Line`] per line, like new output.
     Lines,
-    /// One [`FeedItem::Backlog`] with all lines. This applies only to the first backlog, and only if no attempt to open
-    /// a connection has failed before it.
+    /// One [`FeedItem::Backlog`] with the lines from before the watch began. This applies only to the first backlog,
+    /// and only if no attempt to open a connection has failed before it.
     OneItem,
 }
 
@@ -90,9 +94,15 @@ pub fn watch_node<L: From<String>>(
     Watcher::new(node, address, backlog_as, IDLE_TIMEOUT).watch(sender);
 }
 
+/// Formats the notice for [`FeedItem::Missed`].
+pub fn missed_notice(node: NodeId, count: u64) -> String {
+    format!("skipped {} from {node} at a reconnect", pluralize(count as usize, "line"))
+}
+
 /// Streams the log output of one node, and reconnects whenever the connection is lost.
 struct Watcher {
     address: String,
+    started_at: Instant,
     idle_timeout: Duration,
     /// How long the last connection attempt took. A slow attempt gives the next one a longer timeout.
     last_connect_duration: Duration,
@@ -141,6 +151,7 @@ impl Watcher {
             node,
             unconfirmed_id: None,
             address: address.to_string(),
+            started_at: Instant::now(),
             backlog_as,
             last_line: String::new(),
             last_line_at: Instant::now(),
@@ -269,22 +280,27 @@ impl Watcher {
 
     fn forward_backlog<L: From<String>>(
         &mut self,
-        backlog: Vec<String>,
+        mut backlog: Vec<String>,
         sender: &SyncSender<FeedItem<L>>,
     ) -> Result<(), StopReason> {
         if self.backlog_as == BacklogAs::OneItem {
-            // Remember where this backlog ends. Of a later backlog, only the lines after that point are sent.
-            self.last_line = backlog.last().cloned().unwrap_or_default();
+            // A paused node answers only when it resumes, and its backlog may then already end with new lines.
+            let old_count = count_old_lines(&backlog, SystemTime::now(), self.started_at.elapsed());
+            let old_lines: Vec<String> = backlog.drain(..old_count).collect();
+
+            self.last_line = old_lines.last().cloned().unwrap_or_default();
             self.backlog_as = BacklogAs::Lines;
-            return send_item(sender, FeedItem::Backlog(backlog));
+            send_item(sender, FeedItem::Backlog(old_lines))?;
+        } else if let Some(last_sent_index) = backlog.iter().rposition(|line| *line == self.last_line) {
+            // After a reconnect, the backlog may repeat lines that were already sent.
+            backlog.drain(..=last_sent_index);
+        } else if let Some(first_line) = backlog.first()
+            && let Some(count @ 1..) = count_lines_between(&self.last_line, first_line)
+        {
+            send_item(sender, FeedItem::Missed { node: self.node, count })?;
         }
 
-        // After a reconnect, the backlog may repeat lines that were already sent. Skip them.
-        let already_sent_count = match backlog.iter().rposition(|line| *line == self.last_line) {
-            Some(last_sent_index) => last_sent_index + 1,
-            None => 0,
-        };
-        for line in backlog.into_iter().skip(already_sent_count) {
+        for line in backlog {
             self.forward_line(line, sender)?;
         }
         Ok(())
@@ -366,6 +382,7 @@ mod tests {
             FeedItem::Connected(node) => format!("{node} connected"),
             FeedItem::Disconnected { node, error, .. } => format!("{node} disconnected: {}", &error[..10]),
             FeedItem::Backlog(lines) => format!("backlog of {}", lines.len()),
+            FeedItem::Missed { count, .. } => format!("missed {count}"),
             FeedItem::Exited { .. } => "exited".to_string(),
         };
         let (disconnected, connected) = ("node_2 disconnected: ", "node_2 connected");

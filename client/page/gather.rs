@@ -57,7 +57,7 @@ fn fill_tape(mut batches: Batches<String>, node_count: u64, tape: &Tape) {
 /// Appends the batch to the tape, in this order:
 ///
 /// 1. the note "is lost" for each node that has disconnected and reconnected within this batch;
-/// 2. all log lines;
+/// 2. all log lines, and a note for any lines that were lost at a reconnect;
 /// 3. one note for each node whose connection has changed, with the latest change.
 ///
 /// Step 1 is for a node that has restarted. The page must see it stop before it sees the START line of the new process.
@@ -65,11 +65,13 @@ fn fill_tape(mut batches: Batches<String>, node_count: u64, tape: &Tape) {
 /// note, because they are older than its timestamp, `lost_at`.
 fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
     let mut lines = Vec::new();
+    let mut missed_counts = Vec::new();
     let mut latest_changes = BTreeMap::new();
 
     for item in batch {
         match item {
             FeedItem::Line(_, line) => lines.push(line.as_str()),
+            FeedItem::Missed { node, count } => missed_counts.push((*node, *count)),
             FeedItem::Connected(node) => {
                 let previous_change = latest_changes.insert(*node, ConnectionChange::Connected);
                 if let Some(ConnectionChange::Disconnected { error, lost_at }) = previous_change {
@@ -87,6 +89,9 @@ fn append_batch(batch: &[FeedItem<String>], tape: &Tape) {
 
     // Unlike `push`, this takes the nodes' raw text. It parses and sorts the lines, and skips some under load.
     tape.push_live(lines);
+    for (node, count) in missed_counts {
+        tape.push_note(|now| note::lines_missed(now, node, count));
+    }
     append_connection_notes(latest_changes, tape);
 }
 

@@ -81,7 +81,7 @@ impl Printer {
                 if self.show_heartbeats || !line.is_heartbeat() {
                     lines.push(line);
                 }
-            } else if self.show_connection_changes {
+            } else if self.show_connection_changes || matches!(item, FeedItem::Missed { .. }) {
                 connection_changes.push(item);
             }
         }
@@ -99,6 +99,7 @@ impl Printer {
                     self.lost_nodes.insert(node);
                     notices += &format!("-- {node} is lost: {error}\n");
                 }
+                FeedItem::Missed { node, count } => notices += &format!("-- {}\n", feed::missed_notice(node, count)),
                 FeedItem::Connected(node) if self.lost_nodes.contains(&node) => {
                     self.lost_nodes.remove(&node);
 

@@ -149,7 +149,7 @@
     read: () => ['A client reads the strings. To avoid a stale reply, a leader may reply only after it has committed an entry of its own term, and a majority has confirmed its leadership since the read arrived.', 'thesis §6.4'],
     webLost: (line) => [`The web server has no connection to ${name(line.peer)}: ${line.why}. This node's state may be out of date.`, ''],
     webHeard: (line) => [`The web server is connected to ${name(line.peer)}, and receives its log output.`, ''],
-    webSkipped: () => ['The nodes log more entries than this page can show, so it skips lines. The log output of the nodes has all of them.', ''],
+    webSkipped: () => ['This page has skipped lines, because they came too fast or while it was not connected to a node. The log output of the nodes has all of them.', ''],
     order: () => ['Requested on this page. The FAULT lines of the nodes show the result.', ''],
   };
 

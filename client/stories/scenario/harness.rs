@@ -204,7 +204,7 @@ impl Harness {
             timeout = Duration::ZERO;
             match item {
                 FeedItem::Line(node, line) => self.lines.push(node, line),
-                FeedItem::Disconnected { node, .. } => self.lines.record_gap(node),
+                FeedItem::Disconnected { node, .. } | FeedItem::Missed { node, .. } => self.lines.record_gap(node),
                 FeedItem::Exited { node, .. } => self.on_process_exit(node)?,
                 FeedItem::Backlog(_) | FeedItem::Connected(_) => {}
             }

@@ -20,3 +20,4 @@ mod scenario;
 mod terminal;
 mod verify;
 mod verify_checks;
+mod watch;
