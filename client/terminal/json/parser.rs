@@ -38,12 +38,10 @@ impl Json {
         match Json::parse(text) {
             Ok(Json::Object(members)) => Ok(members),
             Ok(value) => Err(format!("it is {}, expected an object", value.describe_type())),
-            Err(error) if looks_like_object_without_quotes(text) => {
-                let hint =
-                    "the shell may have removed the double quotes; in Windows PowerShell 5, use Invoke-RestMethod";
-                Err(format!("{error} ({hint})"))
-            }
-            Err(error) => Err(error),
+            Err(error) => match hint_about_quotes(text) {
+                Some(hint) => Err(format!("{error} ({hint})")),
+                None => Err(error),
+            },
         }
     }
 
@@ -60,9 +58,18 @@ impl Json {
     }
 }
 
-/// Returns true for text like `{type:GET}`.
-fn looks_like_object_without_quotes(text: &str) -> bool {
-    text.contains('{') && text.contains(':') && !text.contains('"')
+/// Returns a hint if the first name of an object has typographic quotes, or if the text is like `{type:GET}`.
+fn hint_about_quotes(text: &str) -> Option<&'static str> {
+    let (_, after_brace) = text.split_once('{')?;
+    let members = after_brace.trim_start();
+
+    if members.starts_with(['“', '”', '„', '‘', '’']) {
+        Some("replace the typographic quotes with straight double quotes")
+    } else if !members.starts_with('\'') && text.contains(':') && !text.contains('"') {
+        Some("the shell may have removed the double quotes; in Windows PowerShell 5, use Invoke-RestMethod")
+    } else {
+        None
+    }
 }
 
 struct Parser<'a> {
@@ -452,5 +459,23 @@ mod tests {
             }
         }
         assert!(parsed_count > 100, "too few random inputs were valid JSON: {parsed_count}");
+    }
+
+    #[test]
+    fn shell_is_suspected_only_if_names_have_no_quotes() {
+        for (body, blames_shell, blames_typography) in [
+            ("{type: PUT}", true, false),
+            ("'{type: PUT}'", true, false),
+            ("{ “type”: “PUT”}", false, true),
+            ("{'type': 'PUT'}", false, false),
+            (r#"{"value": "„ü“",}"#, false, false),
+        ] {
+            let error = Json::parse_object(body.as_bytes()).unwrap_err();
+            assert_eq!(
+                (error.contains("shell"), error.contains("typographic")),
+                (blames_shell, blames_typography),
+                "{error}"
+            );
+        }
     }
 }
