@@ -43,7 +43,8 @@ impl fmt::Display for Applied {
                 f,
                 "refused by {id}: a limit is reached, and nothing was changed. Limits: {MAX_LIST_VALUES} strings \
                  and {MAX_LIST_BYTES} bytes per list; {MAX_KEYS} keys; {MAX_KEPT_BYTES} bytes in all lists, \
-                 counting {VALUE_BYTES} extra per string; help: replace a list with a shorter one"
+                 counting {VALUE_BYTES} extra per string; help: replace a list with a shorter one. Keys cannot be \
+                 deleted, so at the limit on keys, use an existing key"
             ),
             Applied::Gap { expected } => {
                 write!(

@@ -176,6 +176,7 @@ fn each_sent_line_is_accounted_for_at_limit_of_list() {
     let output = spawn_append(&cluster, &flags, &input).wait_with_output().unwrap();
     let stderr = utf8(&output.stderr);
     assert!(output.status.code() == Some(1) && stderr.contains("a limit is reached"), "{stderr}");
+    assert!(stderr.contains("Keys cannot be deleted"), "{stderr}");
 
     let list = client(&["get", "a"]).stdout;
     let stored: Vec<&str> = utf8(&list).lines().skip(16).collect();
