@@ -36,12 +36,13 @@ pub(super) struct XmlReader<'a> {
 }
 
 impl<'a> XmlReader<'a> {
-    /// Creates a reader positioned after the optional `<?xml …?>` declaration.
+    /// Creates a reader positioned after the optional byte order mark and `<?xml …?>` declaration.
     pub(super) fn new(body: &'a [u8]) -> Result<XmlReader<'a>, String> {
         let text = match str::from_utf8(body) {
             Ok(text) => text,
             Err(error) => return Err(format!("byte {} of the message is not UTF-8", error.valid_up_to())),
         };
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         // A message without a declaration is treated like one with an empty declaration.
         let (declaration, rest) = split_enclosed(text, "<?xml", "?>").unwrap_or(("", text));
 
@@ -104,10 +105,11 @@ impl<'a> XmlReader<'a> {
         Err(format!("expected <{tag}>, got {got}"))
     }
 
-    /// Like `expect`, but also checks that the message ends after the tag.
+    /// Like `expect`, but also checks that only whitespace and comments follow the tag.
     pub(super) fn expect_last(&mut self, tag: &str) -> Result<(), String> {
         self.expect(tag)?;
-        if !self.rest.trim().is_empty() {
+        self.skip_whitespace_and_comments();
+        if !self.rest.is_empty() {
             return Err(format!("expected nothing after <{tag}>"));
         }
         Ok(())

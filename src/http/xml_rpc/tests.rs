@@ -126,6 +126,19 @@ fn malformed_input_is_rejected_with_a_reason() {
 }
 
 #[test]
+fn byte_order_mark_and_final_comments_are_accepted() {
+    let call = MethodCall { method: "f".to_string(), params: vec![Value::Text("\u{feff}ü".to_string())] };
+    let xml = call.encode();
+
+    for text in [format!("\u{feff}{xml}"), format!("{xml}<!-- a --> <!-- ü -->\n")] {
+        assert_eq!(MethodCall::read(text.as_bytes()).as_ref(), Ok(&call), "{text}");
+    }
+    for text in [format!("{xml}<!-- a"), format!("{xml}<!-- a -->b")] {
+        assert!(MethodCall::read(text.as_bytes()).unwrap_err().contains("nothing after"), "{text}");
+    }
+}
+
+#[test]
 fn parses_responses() {
     let fault = |members: &str| format!("<fault><value><struct>{members}</struct></value></fault>");
     let reason = "<member><name>faultString</name><value>a &lt; b</value></member>";
