@@ -166,3 +166,12 @@ fn explanations_are_well_formed_in_every_state() {
         }
     }
 }
+
+#[test]
+fn connection_between_followers_is_no_sign_of_life() {
+    let peers = vec![(NodeId(2), true), (NodeId(3), true)];
+    let follower = NodeStatus { role: Role::Follower, leader: Some(NodeId(2)), peers, ..parse_status(ISOLATED) };
+
+    assert!(explanation(&follower, "partner_node_status_server_node_3:1234").contains("frozen or unplugged"));
+    assert!(!explanation(&follower, "partner_node_status_server_node_2:1234").contains("Followers"));
+}
