@@ -30,13 +30,17 @@ use crate::types::NodeId;
 
 /// The maximum number of lines across all files, which are all held in memory.
 pub const MAX_LINES: usize = 2_000_000;
+/// The maximum number of consecutive lines that are not log lines. Like [`MAX_INPUT_GIB`], it ends an endless input.
+const MAX_OTHER_LINES: usize = 5_000_000;
+/// The maximum size of all files together, as UTF-8.
+const MAX_INPUT_GIB: u64 = 4;
 /// The maximum terminal width, in characters. A longer line cannot be a fragment of a wrapped line.
 const MAX_TERMINAL_WIDTH: usize = 1000;
 
 /// An error reading the input files.
 #[derive(Debug)]
 pub enum Unreadable {
-    /// Reading the file with this name failed.
+    /// Reading the file with this name failed, or was stopped at a limit other than [`MAX_LINES`].
     Io(String, io::Error),
     /// The file is not a log file. Contains its name and a description of its type.
     NoLog(String, &'static str),
@@ -62,6 +66,9 @@ pub struct LogReader {
     // What has been read from all files.
     files: Vec<String>,
     lines: Vec<ParsedLine>,
+    byte_count: u64,
+    /// The value of `skipped` when the latest log line began.
+    skipped_before_last_line: usize,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
     unmarked_hashes: HashSet<u64>,
 
@@ -183,14 +190,28 @@ impl LogReader {
                 buffer.drain(..consumed);
             }
 
-            if self.lines.len() + self.lab_container_lines.len() > MAX_LINES {
-                return Err(Unreadable::TooLong);
-            }
+            self.byte_count += read_count as u64;
+            self.check_limits(name)?;
             if is_line_end {
                 place.line += 1;
                 place.part = 0;
             }
         }
+    }
+
+    fn check_limits(&self, name: &str) -> Result<(), Unreadable> {
+        if self.lines.len() + self.lab_container_lines.len() > MAX_LINES {
+            return Err(Unreadable::TooLong);
+        }
+
+        let reason = if self.skipped - self.skipped_before_last_line > MAX_OTHER_LINES {
+            format!("too many consecutive lines that are not log lines: the limit is {MAX_OTHER_LINES}")
+        } else if self.byte_count > MAX_INPUT_GIB << 30 {
+            format!("too much input: the limit is {MAX_INPUT_GIB} GiB")
+        } else {
+            return Ok(());
+        };
+        Err(Unreadable::Io(name.to_owned(), io::Error::new(io::ErrorKind::FileTooLarge, reason)))
     }
 
     /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Handles all of
@@ -259,6 +280,7 @@ impl LogReader {
 
     /// Begins a log line with `fragment`. `raw_line` is its input line, which still has the container's name.
     fn begin_pending(&mut self, place: FilePlace, fragment: Fragment, raw_line: &str) {
+        self.skipped_before_last_line = self.skipped;
         if looks_garbled(&fragment.text) {
             self.maybe_garbled.insert(place);
         }
@@ -362,5 +384,30 @@ impl LogReader {
     fn push(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, mark: Option<MarkInfo>, text: &str) {
         let text = if self.keeps_text { text.into() } else { Box::default() };
         self.lines.push(ParsedLine { place, node, event, mark, text });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOG_LINE: &str = "12:00:09.000 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2 #6cygh\n";
+
+    fn error_after(mut reader: LogReader, input: &str) -> String {
+        reader.read("a.log", input.as_bytes()).err().map(|error| format!("{error:?}")).unwrap_or_default()
+    }
+
+    #[test]
+    fn only_consecutive_other_lines_are_limited() {
+        let near_limit = || LogReader { skipped: MAX_OTHER_LINES - 1, ..LogReader::new() };
+        assert_eq!(error_after(near_limit(), &format!("ü\n{LOG_LINE}ü\n")), "");
+        assert!(error_after(near_limit(), "ü\n\n").contains("the limit is 5000000"));
+    }
+
+    #[test]
+    fn size_of_input_is_limited() {
+        let near_limit = || LogReader { byte_count: 4 * 1024 * 1024 * 1024 - 2, ..LogReader::new() };
+        assert_eq!(error_after(near_limit(), "ü"), "");
+        assert!(error_after(near_limit(), "ü\n").contains("the limit is 4 GiB"));
     }
 }
