@@ -11,6 +11,7 @@ use raft_lab::stdio;
 use crate::exam::stories::STUDENT_STORIES;
 use crate::exam::student::processes::Python;
 use crate::exam::student::rules::Violation;
+use crate::exam::student::source::read_source;
 use crate::exam::student::world::player::StudentPlayer;
 use crate::page::play::Player;
 use crate::server;
@@ -28,7 +29,7 @@ pub fn play(file: &str, story_args: &[&str], arguments: &Arguments) -> Result<()
     let usage_error = |error: io::Error| Failure::Usage(format!("{file}: {}", container::explain_file_error(&error)));
     let path = path::absolute(file).map_err(usage_error)?;
     // Fail early if the file is unreadable.
-    File::open(&path).map_err(usage_error)?;
+    read_source(&path).map_err(usage_error)?;
 
     if arguments.has("--csv") {
         return Err(Failure::Usage("--csv cannot be used with a Python file".to_string()));

@@ -7,7 +7,6 @@
 mod monitor;
 mod student_nodes;
 
-use std::fs;
 use std::path;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
@@ -19,6 +18,7 @@ use crate::exam::student::ALL_NODES;
 use crate::exam::student::network::Network;
 use crate::exam::student::output::OutputReader;
 use crate::exam::student::processes::{Processes, Python};
+use crate::exam::student::source::read_source;
 use crate::net::console::{self, ConsoleCommand};
 use crate::server::{self, ClusterPage};
 use crate::terminal::options::Arguments;
@@ -31,7 +31,7 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let usage_error = |error| Failure::Usage(format!("{file}: {error}"));
     let path = path::absolute(file).map_err(usage_error)?;
     // Fail early if the file is unreadable.
-    fs::read(&path).map_err(usage_error)?;
+    read_source(&path).map_err(usage_error)?;
     let use_colours = palette::parse_color_flag(arguments)?;
     let python = Python::require("cluster FILE")?;
 

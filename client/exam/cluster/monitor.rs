@@ -4,7 +4,6 @@
 //! The page reads from a [`Tape`], which holds the lines to show and the *verdict*: the current violations, and a
 //! remark. Times are in seconds since the cluster started.
 
-use std::fs;
 use std::path::Path;
 use std::sync::mpsc::Receiver;
 
@@ -13,6 +12,7 @@ use crate::exam::student::ALL_NODES;
 use crate::exam::student::network::Network;
 use crate::exam::student::page_writer::{PageWriter, verdict_json};
 use crate::exam::student::rules::Violation;
+use crate::exam::student::source::read_source;
 use crate::page::tape::Tape;
 use crate::terminal::json::Json;
 use crate::terminal::output::{Failure, print};
@@ -59,7 +59,7 @@ pub fn run_until_quit(
             tape.push(new_lines);
         }
 
-        let source_code = fs::read(file).unwrap_or_default();
+        let source_code = read_source(file).unwrap_or_default();
         let now = network.clock.now();
         if source_code != monitor.source_code {
             monitor.source_code = source_code;

@@ -6,12 +6,13 @@
 //!   cannot look inside.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use raft_lab::text::plain;
 
+use crate::exam::student::source::read_source;
 use crate::terminal::container;
 use crate::terminal::options::is_python_file;
 
@@ -49,7 +50,7 @@ impl StudentDir {
         }
 
         for file in files {
-            match fs::read(&file) {
+            match read_source(&file) {
                 Ok(text) if contains_required_method(&text) => contents.node_files.push(file),
                 Ok(_) => contents.other_python_files.push(file),
                 Err(error) => {
@@ -149,7 +150,7 @@ pub fn why_unreadable(path: &Path) -> Option<String> {
         return Some(notice);
     }
 
-    match File::open(path) {
+    match read_source(path) {
         Ok(_) => None,
         Err(error) => Some(read_error(path, &error)),
     }

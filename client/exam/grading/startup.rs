@@ -7,7 +7,6 @@
 //! starts three nodes, and `see leader` asserts that there is a leader. That assertion ends the script for nodes that
 //! do not serve, because a node cannot count as the leader until it answers `is_leader()`.
 
-use std::fs;
 use std::path::Path;
 
 use raft_lab::text::plain;
@@ -19,6 +18,7 @@ use super::result::{CheckError, CheckResult, fail, inconclusive};
 use super::trial::Trial;
 use crate::exam::student::history::{Caller, NodeState, RecordedCall};
 use crate::exam::student::rules::{RULE_SERVE_ON_PORT, STDLIB_ONLY_HINT};
+use crate::exam::student::source::read_source;
 use crate::exam::student::world::World;
 
 /// The time that a node may take to start serving, in seconds on its own virtual clock.
@@ -153,7 +153,7 @@ fn with_diagnosis(message: String, world: &World, exception: Option<&str>) -> St
 /// raised, such as `SyntaxError …`.
 fn diagnose_startup(world: &World, exception: Option<&str>) -> Option<String> {
     let exception = exception.unwrap_or_default();
-    let source = fs::read(&world.file).ok()?;
+    let source = read_source(&world.file).ok()?;
     let source = String::from_utf8_lossy(&source);
     let required_methods = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];
     let syntax_errors = ["SyntaxError", "IndentationError", "TabError"];

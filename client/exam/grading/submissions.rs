@@ -18,6 +18,7 @@ use std::path::{self, Path, PathBuf};
 use raft_lab::text::plain;
 
 use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, read_error, why_unreadable};
+use crate::exam::student::source::read_source;
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
 
@@ -65,7 +66,11 @@ impl Submissions {
     }
 
     fn add_file(&mut self, file: &Path) -> Result<(), String> {
-        File::open(file).map_err(|error| read_error(file, &error))?;
+        // An archive may have any size. Its report asks to unpack it.
+        let readable =
+            if archive_notice(file).is_some() { File::open(file).map(drop) } else { read_source(file).map(drop) };
+        readable.map_err(|error| read_error(file, &error))?;
+
         self.rows.push(file.to_owned());
         Ok(())
     }

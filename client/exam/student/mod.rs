@@ -12,7 +12,7 @@
 //! - `node_clocks` converts the recorded times to each node's own clock.
 //!
 //! Both modes use the remaining modules:
-//! - `http_message` parses HTTP, and `traceback` parses Python exceptions.
+//! - `source` reads the student's file, `http_message` parses HTTP, and `traceback` parses Python exceptions.
 //! - `history` records the run, `rules` checks it, and `page_writer` converts it for the web page.
 
 pub mod history;
@@ -23,6 +23,7 @@ pub mod output;
 pub mod page_writer;
 pub mod processes;
 pub mod rules;
+pub mod source;
 pub mod stopwatch;
 pub mod traceback;
 mod virtual_time_output;

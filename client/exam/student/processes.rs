@@ -21,6 +21,7 @@ use super::ALL_NODES;
 use super::history::{NodeState, RunEvent};
 use super::network::Network;
 use super::output::OutputReader;
+use crate::exam::student::source::read_source;
 use crate::net::temp_dir::TempDir;
 use crate::net::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
@@ -166,7 +167,7 @@ impl Processes {
         let home = self.temp_dir.path.join(node.to_string()).join("lab");
         let file_copy = home.join(self.file.file_name().unwrap_or_default());
         fs::create_dir_all(&home).map_err(start_error)?;
-        let source_code = fs::read(&self.file).map_err(start_error)?;
+        let source_code = read_source(&self.file).map_err(start_error)?;
         fs::write(&file_copy, source_code).map_err(start_error)?;
 
         let mut command = Command::new(&self.python.program);

@@ -64,6 +64,20 @@ fn assert_exam_result(dir: &TempDir, arguments: &[&str], exit_code: i32, expecte
 
 #[test]
 #[ignore = "needs python3"]
+fn oversized_file_is_refused_without_stopping_other_grades() {
+    let dir = TempDir::new();
+    write_file(&dir, "good.py", REFERENCE_NODE);
+    fs::File::create(dir.path().join("zu groß.py")).unwrap().set_len(16 * 1024 * 1024 + 1).unwrap();
+
+    for command in ["exam", "play", "cluster"] {
+        let output = run_to_completion(super::client_command().current_dir(dir.path()).args([command, "zu groß.py"]));
+        assert_failure(&output, 2, &["zu groß.py", "the limit is 16 MiB"]);
+    }
+    assert_exam_result(&dir, &["starts", "."], 3, "the limit is 16 MiB");
+}
+
+#[test]
+#[ignore = "needs python3"]
 fn usage_error_prints_one_line() {
     let dir = TempDir::new();
     write_file(&dir, "good.py", REFERENCE_NODE);

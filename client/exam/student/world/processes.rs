@@ -10,6 +10,7 @@ use raft_lab::types::NodeId;
 
 use super::{MAIN_PROCESS, StoryError, TICK_SECONDS, VirtualTimeNode, World, rounds_to_seconds};
 use crate::exam::student::history::{NodeState, RunEvent};
+use crate::exam::student::source::read_source;
 use crate::exam::student::virtual_time_output::VirtualTimeOutput;
 use crate::net::thread::spawn_error;
 
@@ -68,7 +69,7 @@ impl World {
         // The fork server gets the path as text, so the copy's name must be valid UTF-8.
         let file_copy = node_dir.join(&*self.file.file_name().unwrap_or_default().to_string_lossy());
         fs::create_dir_all(&node_dir)?;
-        fs::write(&file_copy, fs::read(&self.file)?)?;
+        fs::write(&file_copy, read_source(&self.file)?)?;
 
         // Only the clock and the number of starts survive a restart. The clock must not be behind that of the cluster.
         let previous = std::mem::take(self.node_or_default(id));
