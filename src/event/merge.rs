@@ -21,8 +21,9 @@ use super::cause::needs;
 use super::cause_lines::CauseLines;
 use super::stream::{LineId, Millis, Stream, build_streams};
 
-/// Returns all lines in merged order. Each stream keeps its own order. A cause that no line reports is ignored.
-pub(super) fn merge_causally(lines_by_node: &[Vec<&Event>]) -> Vec<LineId> {
+/// Returns, for each stream, the index of each of its lines in the merged order. Each stream keeps its own order. A
+/// cause that no line reports is ignored.
+pub(super) fn merge_causally(lines_by_node: &[Vec<&Event>]) -> Vec<Vec<usize>> {
     let mut merger = Merger::new(lines_by_node);
     for stream in 0..lines_by_node.len() {
         merger.queue_next_line(stream);
@@ -31,20 +32,20 @@ pub(super) fn merge_causally(lines_by_node: &[Vec<&Event>]) -> Vec<LineId> {
     while let Some(Reverse(earliest)) = merger.queue.pop() {
         merger.merge_after_its_causes(earliest.line);
     }
-    merger.result
+    merger.new_indexes
 }
 
 /// The state of [`merge_causally`]. A `stream` is an index into `streams`.
 struct Merger<'a> {
     streams: Vec<Stream<'a>>,
     cause_lines: CauseLines,
-    /// For each stream, the number of lines merged so far. This is also the position of its next line.
-    merged_counts: Vec<usize>,
+    /// For each stream, the indexes of the lines merged so far. Their number is the position of its next line.
+    new_indexes: Vec<Vec<usize>>,
+    merged_count: usize,
     /// The lines to merge next. `Reverse` makes the heap return the earliest first.
     queue: BinaryHeap<Reverse<QueuedLine>>,
     /// The streams that have a line for which `merge_after_its_causes` is in progress.
     waiting_streams: Vec<usize>,
-    result: Vec<LineId>,
 }
 
 /// A line in the queue. Ordered by time.
@@ -57,14 +58,13 @@ struct QueuedLine {
 impl<'a> Merger<'a> {
     fn new(lines_by_node: &'a [Vec<&'a Event>]) -> Merger<'a> {
         let streams = build_streams(lines_by_node);
-        let line_count = lines_by_node.iter().map(Vec::len).sum();
         Merger {
             cause_lines: CauseLines::new(&streams),
-            merged_counts: vec![0; streams.len()],
+            new_indexes: lines_by_node.iter().map(|lines| Vec::with_capacity(lines.len())).collect(),
+            merged_count: 0,
             streams,
             queue: BinaryHeap::new(),
             waiting_streams: Vec::new(),
-            result: Vec::with_capacity(line_count),
         }
     }
 
@@ -115,8 +115,8 @@ impl<'a> Merger<'a> {
     }
 
     fn merge_next_line(&mut self, stream: usize) {
-        self.result.push(self.next_line(stream));
-        self.merged_counts[stream] += 1;
+        self.new_indexes[stream].push(self.merged_count);
+        self.merged_count += 1;
         self.queue_next_line(stream);
     }
 
@@ -130,11 +130,11 @@ impl<'a> Merger<'a> {
     }
 
     fn next_line(&self, stream: usize) -> LineId {
-        LineId { stream, position: self.merged_counts[stream] }
+        LineId { stream, position: self.new_indexes[stream].len() }
     }
 
     fn is_merged(&self, line: LineId) -> bool {
-        line.position < self.merged_counts[line.stream]
+        line.position < self.new_indexes[line.stream].len()
     }
 
     fn time(&self, line: LineId) -> Millis {

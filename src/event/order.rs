@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use super::Event;
 use super::merge::merge_causally;
-use super::stream::LineId;
 use crate::types::NodeId;
 
 // Which lines depend on which. The web page draws its arrows from these.
@@ -20,26 +19,32 @@ pub use super::days::{DAY, span, start_days, time_after};
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
 /// order. `event_of` returns the parsed form of a line. If it returns `None` for any line, nothing is sorted.
+#[allow(clippy::ptr_arg, reason = "the signature is released")]
 pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
-    // Split the lines into one *stream* (sequence of events) per node. For each event, remember its index in `lines`.
+    // Split the lines into one *stream* (sequence of events) per node.
     let mut events_by_node: BTreeMap<NodeId, Vec<&Event>> = BTreeMap::new();
-    let mut indexes_by_node: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
-    for (index, line) in lines.iter().enumerate() {
+    for line in lines.iter() {
         let Some(event) = event_of(line) else { return };
         events_by_node.entry(event.node).or_default().push(event);
-        indexes_by_node.entry(event.node).or_default().push(index);
     }
-    let streams: Vec<Vec<&Event>> = events_by_node.into_values().collect();
-    let indexes: Vec<Vec<usize>> = indexes_by_node.into_values().collect();
+    let (nodes, streams): (Vec<NodeId>, Vec<Vec<&Event>>) = events_by_node.into_iter().unzip();
 
-    let order = merge_causally(&streams);
+    let indexes_by_stream = merge_causally(&streams).into_iter().map(Vec::into_iter);
+    let mut indexes_by_node: BTreeMap<NodeId, _> = nodes.into_iter().zip(indexes_by_stream).collect();
 
-    // Refill `lines` in that order. Wrapping the lines in `Option` allows moving them out one by one.
-    let mut unsorted: Vec<Option<T>> = lines.drain(..).map(Some).collect();
-    for LineId { stream, position } in order {
-        let index = indexes[stream][position];
-        if let Some(line) = unsorted[index].take() {
-            lines.push(line);
+    // `lines[i]` must move to `new_indexes[i]`.
+    let mut new_indexes = Vec::with_capacity(lines.len());
+    for event in lines.iter().filter_map(event_of) {
+        let new_index = indexes_by_node.get_mut(&event.node).and_then(Iterator::next);
+        new_indexes.push(new_index.expect("each line is in the stream of its node"));
+    }
+
+    // Move the lines in place, because there may be millions. Each swap puts one line at its final index.
+    for index in 0..lines.len() {
+        while new_indexes[index] != index {
+            let new_index = new_indexes[index];
+            lines.swap(index, new_index);
+            new_indexes.swap(index, new_index);
         }
     }
 }
@@ -65,7 +70,13 @@ mod tests {
 
     fn merge(streams: &[Vec<Event>]) -> Vec<(usize, usize)> {
         let order = merge_causally(&streams.iter().map(|lines| lines.iter().collect()).collect::<Vec<_>>());
-        order.iter().map(|line| (line.stream, line.position)).collect()
+        let mut lines_by_index = BTreeMap::new();
+        for (stream, new_indexes) in order.iter().enumerate() {
+            for (position, new_index) in new_indexes.iter().enumerate() {
+                lines_by_index.insert(new_index, (stream, position));
+            }
+        }
+        lines_by_index.into_values().collect()
     }
 
     const FOLLOWER: &str = "\

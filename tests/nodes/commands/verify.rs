@@ -385,3 +385,27 @@ fn excerpt_of_run_counts_as_one_run() {
         }
     }
 }
+
+#[test]
+#[cfg(target_os = "linux")] // /proc
+fn memory_is_a_small_multiple_of_the_input() {
+    let heartbeat = "12:01:00.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2\n";
+    let text = add_marks(&format!("{}\n{}", valid_output().trim_end(), heartbeat.repeat(40_000)));
+    let dir = TempDir::new();
+    let path = dir.path().join("long run.log");
+    fs::write(&path, &text).unwrap();
+
+    let mut child = clean_command(binary_path("client")).arg("verify").arg(path).stdout(Stdio::null()).spawn().unwrap();
+    let mut peak_kib = 0;
+    while child.try_wait().unwrap().is_none() {
+        // `RssAnon` does not include the program's code. It is absent once the process has exited.
+        let status = fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
+        let kib = status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1);
+        peak_kib = peak_kib.max(kib.map_or(0, |kib| kib.parse::<usize>().unwrap()));
+        std::thread::sleep(std::time::Duration::from_millis(2));
+    }
+
+    assert!(child.wait().unwrap().success());
+    let ratio = (peak_kib * 1024) as f64 / text.len() as f64;
+    assert!((1.0..5.5).contains(&ratio), "{ratio:.1} bytes of memory per byte of input");
+}

@@ -41,9 +41,8 @@ pub struct Process {
     pub output: ProcessLines,
 }
 
-/// Concatenates the lines of one node's processes in order.
-pub fn concat_processes(processes: Vec<Process>, run: usize) -> Vec<LogLine> {
-    let mut lines = Vec::new();
+/// Appends the lines of one node's processes to `lines`, in order.
+pub fn concat_processes(processes: Vec<Process>, run: usize, lines: &mut Vec<LogLine>) {
     let mut previous_time = Duration::ZERO;
 
     for Process { cluster, output } in sort_processes(processes) {
@@ -51,14 +50,14 @@ pub fn concat_processes(processes: Vec<Process>, run: usize) -> Vec<LogLine> {
             let ProcessLine { place, mut event, is_sure, after_hole } = line;
 
             // Add whole days, so that the timestamps keep increasing past midnight.
-            event.at = order::time_after(event.at, previous_time);
-            previous_time = event.at;
+            let at = order::time_after(event.at, previous_time);
+            Arc::make_mut(&mut event).at = at;
+            previous_time = at;
 
             let is_first = index == 0;
-            lines.push(LogLine { place, event: Arc::new(event), is_sure, after_hole, is_first, cluster, run });
+            lines.push(LogLine { place, event, is_sure, after_hole, is_first, cluster, run });
         }
     }
-    lines
 }
 
 /// Sorts the processes of one node from the earliest to the latest. It applies the weakest criterion first.
@@ -150,7 +149,7 @@ fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
 
 /// Aligns the dates of the nodes. If the lines of some begin before midnight and those of others after it, moves the
 /// latter to the next day.
-pub fn resolve_midnight(lines_by_node: &mut [Vec<LogLine>]) {
+pub fn resolve_midnight(lines_by_node: &mut [&mut [LogLine]]) {
     let time_spans = lines_by_node.iter().map(|lines| order::span(lines.iter().map(|line| line.event.at)));
     let start_days = order::start_days(time_spans);
 
@@ -158,7 +157,7 @@ pub fn resolve_midnight(lines_by_node: &mut [Vec<LogLine>]) {
         if start_day == 0 {
             continue;
         }
-        for line in lines {
+        for line in lines.iter_mut() {
             let event = Arc::make_mut(&mut line.event);
             event.at += order::DAY * start_day;
         }

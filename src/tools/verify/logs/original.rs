@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::merged::Logs;
 use super::parsed::{FilePlace, Hole, ParsedLine};
-use super::placement::{Placement, place_lines};
+use super::placement::place_lines;
 
 /// The rank that precedes all lines of `Logs`.
 const TOP_RANK: usize = 0;
@@ -34,13 +34,13 @@ struct OriginalLine {
 }
 
 impl OriginalTexts {
-    /// Moves the texts out of `lines`.
-    pub fn take_from(lines: &mut [ParsedLine]) -> OriginalTexts {
+    /// `texts[i]` is the text of `lines[i]`.
+    pub fn new(lines: &[ParsedLine], mut texts: Vec<Box<str>>) -> OriginalTexts {
         let mut processes = Vec::new();
-        for indexes in line_indexes_by_process(lines) {
+        for indexes in place_lines(lines).indexes_by_process().into_values() {
             let mut process = Vec::with_capacity(indexes.len());
             for index in indexes {
-                let text = take_text(lines, index);
+                let text = take_text(lines, &mut texts, index);
                 process.push(OriginalLine { place: lines[index].place, text });
             }
             processes.push(process);
@@ -90,35 +90,17 @@ impl OriginalTexts {
     }
 }
 
-/// Returns the indexes of each process's lines, in the process's order. Includes damaged lines, but no duplicates.
-fn line_indexes_by_process(lines: &[ParsedLine]) -> Vec<Vec<usize>> {
-    let mut placed = Vec::new();
-    for (index, placement) in place_lines(lines).by_line.into_iter().enumerate() {
-        if let Placement::Placed(position) = placement {
-            placed.push((position, index));
-        }
-    }
-    // Positions are ordered by process, and then within the process.
-    placed.sort();
-
-    let mut processes = Vec::new();
-    for process in placed.chunk_by(|(a, _), (b, _)| a.process == b.process) {
-        processes.push(process.iter().map(|(_, index)| *index).collect());
-    }
-    processes
-}
-
-/// Moves the text out of `lines[index]`.
-fn take_text(lines: &mut [ParsedLine], index: usize) -> Box<str> {
-    let text = std::mem::take(&mut lines[index].text);
+/// Moves the text of `lines[index]` out of `texts`.
+fn take_text(lines: &[ParsedLine], texts: &mut [Box<str>], index: usize) -> Box<str> {
+    let text = std::mem::take(&mut texts[index]);
     let line = &lines[index];
 
     // A killed node may leave a partial line without a newline. After the restart, its first line (START) then has the
     // same place in the file. If START has a mark, the partial line is in no process, so print it before START.
-    let earlier_at_same_place = lines[..index].iter().rev().take_while(|earlier| earlier.place == line.place);
+    let earlier_at_same_place = (0..index).rev().take_while(|&earlier| lines[earlier].place == line.place);
     let Some(earliest) = earlier_at_same_place.last() else { return text };
-    let follows_partial_line = earliest.mark.is_none() && line.mark.is_some();
-    if follows_partial_line { format!("{}\n{text}", earliest.text).into() } else { text }
+    let follows_partial_line = lines[earliest].mark.is_none() && line.mark.is_some();
+    if follows_partial_line { format!("{}\n{text}", texts[earliest]).into() } else { text }
 }
 
 /// Returns the first place of each process that has neither valid marks nor a START line, unless it is the first

@@ -3,6 +3,8 @@
 //! A line normally ends with a *mark*, such as `#6cygh`: a sequence number (6), and a checksum that identifies the node
 //! process that printed it. The first line of a process has the type START.
 
+use std::sync::Arc;
+
 use crate::event::mark::{Mark, RunId};
 use crate::event::{Event, EventKind};
 use crate::types::NodeId;
@@ -24,11 +26,9 @@ pub struct FilePlace {
 pub struct ParsedLine {
     pub place: FilePlace,
     pub node: NodeId,
-    /// `None` if the text is not a valid event.
-    pub event: Option<Event>,
+    /// `None` if the text is not a valid event. An event is large, so the later steps move only this pointer.
+    pub event: Option<Arc<Event>>,
     pub mark: Option<MarkInfo>,
-    /// The text, including the mark. It is empty unless the reader keeps texts.
-    pub text: Box<str>,
 }
 
 impl ParsedLine {

@@ -15,7 +15,7 @@
 //! | `#1…`, altered   | a random ID | before line 2 of B, by `place_by_next_line`       |
 //! | `#2…`            | the ID of B | as line 2 of B, by `place_verified`               |
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::parsed::{MarkInfo, ParsedLine};
 use crate::event::mark::RunId;
@@ -28,16 +28,38 @@ pub const MIN_LINES_WITHOUT_START: usize = 8;
 /// The result of [`place_lines`].
 pub struct Placements {
     /// One placement for each line, in the order of the input. None of them is `Undecided` in the end.
-    pub by_line: Vec<Placement>,
+    by_line: Vec<Placement>,
     /// The number of processes that were identified by their marks. They have the lowest indexes.
     pub marked_process_count: usize,
     /// The number of lines that were dropped as copies of a verified line.
     pub duplicate_count: usize,
 }
 
+impl Placements {
+    /// Returns the indexes of each process's lines, in the process's order. Includes damaged lines, but no duplicates.
+    pub fn indexes_by_process(&self) -> BTreeMap<usize, Vec<usize>> {
+        let mut by_process: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        for (index, placement) in self.by_line.iter().enumerate() {
+            if let Placement::Placed(position) = placement {
+                by_process.entry(position.process).or_default().push(index);
+            }
+        }
+
+        for indexes in by_process.values_mut() {
+            indexes.sort_by_key(|&index| self.by_line[index]);
+        }
+        by_process
+    }
+
+    /// Returns for each line whether it is verified, and frees the placements.
+    pub fn into_verified_flags(self) -> Vec<bool> {
+        self.by_line.iter().map(|placement| matches!(placement, Placement::Placed(at) if !at.is_guess)).collect()
+    }
+}
+
 /// What becomes of a parsed line.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Placement {
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Placement {
     Undecided,
     /// The line is a duplicate or an incorrect parse.
     Dropped,
@@ -47,13 +69,13 @@ pub enum Placement {
 /// A line's position in the output of a process. Positions are compared field by field, so a guessed position comes
 /// directly after the verified line with the same `number`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Position {
+struct Position {
     /// The index of the process.
-    pub process: usize,
+    process: usize,
     /// The line's sequence number, or that of the preceding line if `is_guess` is set.
-    pub number: u64,
+    number: u64,
     /// Whether the line is unverified, so that its position is inferred from the order in the file.
-    pub is_guess: bool,
+    is_guess: bool,
 }
 
 /// Places the verified lines first, and then the other lines relative to them.

@@ -11,10 +11,10 @@
 //! | 1, 2, a last line without mark  | `CutOff`             |
 //! | no marks at all, and no START   | `StartsLate`         |
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::parsed::{FilePlace, Hole, ParsedLine};
-use super::placement::{Placement, Position, place_lines};
+use super::placement::{Placements, place_lines};
 use crate::event::{Event, EventKind};
 use crate::types::{DiskId, NodeId, Term};
 
@@ -22,7 +22,7 @@ use crate::types::{DiskId, NodeId, Term};
 pub struct ProcessLine {
     /// The line's location in the input files.
     pub place: FilePlace,
-    pub event: Event,
+    pub event: Arc<Event>,
     /// Whether the line is verified, that is, has a valid mark.
     pub is_sure: bool,
     /// Whether lines are missing directly before this one.
@@ -63,54 +63,51 @@ pub struct Grouped {
     pub duplicate_count: usize,
 }
 
-struct PlacedLine {
-    position: Position,
-    line: ParsedLine,
-}
-
 /// Groups `lines` by process.
-pub fn group(lines: Vec<ParsedLine>) -> Grouped {
+pub fn group(mut lines: Vec<ParsedLine>) -> Grouped {
     let placements = place_lines(&lines);
+    let Placements { marked_process_count, duplicate_count, .. } = placements;
+    let indexes_by_process = placements.indexes_by_process();
+    let is_verified = placements.into_verified_flags();
 
-    let mut lines_by_process: BTreeMap<usize, Vec<PlacedLine>> = BTreeMap::new();
-    for (placement, line) in placements.by_line.into_iter().zip(lines) {
-        if let Placement::Placed(position) = placement {
-            lines_by_process.entry(position.process).or_default().push(PlacedLine { position, line });
-        }
-    }
-
-    let mut processes = Vec::with_capacity(lines_by_process.len());
+    let mut processes = Vec::with_capacity(indexes_by_process.len());
     let mut holes = Vec::new();
-    for (process_index, placed_lines) in lines_by_process {
+    for (process_index, indexes) in indexes_by_process {
         // The processes that were identified by their marks have the lowest indexes.
-        let is_marked = process_index < placements.marked_process_count;
-        let process = build_process(placed_lines, is_marked, &mut holes);
+        let is_marked = process_index < marked_process_count;
+        let process = build_process(&indexes, &mut lines, &is_verified, is_marked, &mut holes);
         processes.push(process);
     }
 
-    Grouped { processes, holes, duplicate_count: placements.duplicate_count }
+    Grouped { processes, holes, duplicate_count }
 }
 
-/// Sorts the lines of one process, and adds the missing or damaged lines to `holes`.
-fn build_process(mut lines: Vec<PlacedLine>, is_marked: bool, holes: &mut Vec<Hole>) -> ProcessLines {
-    lines.sort_by_key(|placed| placed.position);
-
-    let node = lines[0].line.node;
-    let line_count = lines.len();
+/// Moves the events at `indexes` out of `lines` into one process, and adds its missing or damaged lines to `holes`.
+fn build_process(
+    indexes: &[usize],
+    lines: &mut [ParsedLine],
+    is_verified: &[bool],
+    is_marked: bool,
+    holes: &mut Vec<Hole>,
+) -> ProcessLines {
+    let node = lines[indexes[0]].node;
     let mut builder = ProcessBuilder {
-        process: ProcessLines { node, is_marked, lines: Vec::with_capacity(line_count) },
+        process: ProcessLines { node, is_marked, lines: Vec::with_capacity(indexes.len()) },
         holes,
         last_verified_number: 0,
         damaged_count: 0,
         is_after_unparsable_line: false,
     };
 
-    for (index, PlacedLine { position, line }) in lines.into_iter().enumerate() {
-        if position.is_guess {
-            let is_last = index + 1 == line_count;
-            builder.add_unverified(line, is_last);
+    for &index in indexes {
+        let line = &mut lines[index];
+        if is_verified[index]
+            && let Some(mark) = line.mark
+        {
+            builder.add_verified(line, mark.number);
         } else {
-            builder.add_verified(line, position.number);
+            let is_last = indexes.last() == Some(&index);
+            builder.add_unverified(line, is_last);
         }
     }
     builder.process
@@ -129,7 +126,7 @@ struct ProcessBuilder<'a> {
 }
 
 impl ProcessBuilder<'_> {
-    fn add_verified(&mut self, line: ParsedLine, number: u64) {
+    fn add_verified(&mut self, line: &mut ParsedLine, number: u64) {
         let node = self.process.node;
         let place = line.place;
         let expected_number = self.last_verified_number + 1;
@@ -142,13 +139,13 @@ impl ProcessBuilder<'_> {
         self.damaged_count = 0;
         self.is_after_unparsable_line = false;
 
-        if let Some(event) = line.event {
+        if let Some(event) = line.event.take() {
             let after_hole = number != expected_number;
             self.process.lines.push(ProcessLine { place, event, is_sure: true, after_hole });
         }
     }
 
-    fn add_unverified(&mut self, line: ParsedLine, is_last: bool) {
+    fn add_unverified(&mut self, line: &mut ParsedLine, is_last: bool) {
         let node = self.process.node;
         let place = line.place;
         let mut after_hole = self.is_after_unparsable_line;
@@ -171,7 +168,7 @@ impl ProcessBuilder<'_> {
         }
 
         self.is_after_unparsable_line = line.event.is_none();
-        if let Some(event) = line.event {
+        if let Some(event) = line.event.take() {
             self.process.lines.push(ProcessLine { place, event, is_sure: false, after_hole });
         }
     }

@@ -14,6 +14,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, BufRead, BufReader, Read};
+use std::sync::Arc;
 
 use super::encoding::{self, FileKind};
 use super::merged::Logs;
@@ -66,6 +67,8 @@ pub struct LogReader {
     // What has been read from all files.
     files: Vec<String>,
     lines: Vec<ParsedLine>,
+    /// With `keeps_text`, the text of each of `lines`, including its mark.
+    texts: Vec<Box<str>>,
     byte_count: u64,
     /// The value of `skipped` when the latest log line began.
     skipped_before_last_line: usize,
@@ -115,8 +118,8 @@ impl LogReader {
     pub fn add_event(&mut self, text: &str, event: &Event) {
         let place = FilePlace { file: 0, line: self.lines.len() + 1, part: 0 };
         match MarkInfo::of_line(text) {
-            Some(mark) => self.push(place, event.node, Some(event.clone()), Some(mark), text),
-            None => self.push_unmarked(place, event.node, Some(event.clone()), text),
+            Some(mark) => self.push(place, event.node, Some(event), Some(mark), text),
+            None => self.push_unmarked(place, event.node, Some(event), text),
         }
     }
 
@@ -157,7 +160,9 @@ impl LogReader {
     /// Like [`LogReader::finish`], but also returns the text of the nodes' lines, in order and including damaged lines.
     #[doc(hidden)]
     pub fn finish_with_text(mut self) -> (Logs, String) {
-        let texts = OriginalTexts::take_from(&mut self.lines);
+        // Without `keeps_text`, all texts are empty.
+        self.texts.resize(self.lines.len(), Box::default());
+        let texts = OriginalTexts::new(&self.lines, std::mem::take(&mut self.texts));
         let logs = self.finish();
         let text = texts.join_in_order_of(&logs);
         (logs, text)
@@ -341,10 +346,11 @@ impl LogReader {
             }
             if is_same_line {
                 self.lines.pop();
+                self.texts.pop();
             }
         }
 
-        self.push(place, node, Event::read(text), Some(mark_info), line.trim_end());
+        self.push(place, node, Event::read(text).as_ref(), Some(mark_info), line.trim_end());
     }
 
     fn parse_unmarked(&mut self, place: FilePlace, text: &str) {
@@ -363,11 +369,11 @@ impl LogReader {
             self.lost_newlines_at = Some(place);
         }
 
-        self.push_unmarked(place, node, event, text);
+        self.push_unmarked(place, node, event.as_ref(), text);
     }
 
     /// Adds a line without a mark, unless it is a valid event that has been added before.
-    fn push_unmarked(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, text: &str) {
+    fn push_unmarked(&mut self, place: FilePlace, node: NodeId, event: Option<&Event>, text: &str) {
         if event.is_some() {
             let mut hasher = DefaultHasher::new();
             text.hash(&mut hasher);
@@ -381,9 +387,13 @@ impl LogReader {
         self.push(place, node, event, None, text);
     }
 
-    fn push(&mut self, place: FilePlace, node: NodeId, event: Option<Event>, mark: Option<MarkInfo>, text: &str) {
-        let text = if self.keeps_text { text.into() } else { Box::default() };
-        self.lines.push(ParsedLine { place, node, event, mark, text });
+    fn push(&mut self, place: FilePlace, node: NodeId, event: Option<&Event>, mark: Option<MarkInfo>, text: &str) {
+        // Unlike the parsed event, its clone has no spare capacity in its strings and vectors.
+        let event = event.cloned().map(Arc::new);
+        self.lines.push(ParsedLine { place, node, event, mark });
+        if self.keeps_text {
+            self.texts.push(text.into());
+        }
     }
 }
 
