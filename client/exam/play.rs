@@ -18,7 +18,7 @@ use crate::server;
 use crate::stories::{self, link};
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print, print_report};
+use crate::terminal::output::{Failure, print, print_raw, print_report};
 
 /// The name of the built-in story that the web UI opens if the user gives none.
 const DEFAULT_STORY: &str = "start";
@@ -53,7 +53,7 @@ fn play_from_stdin(python: &Arc<Python>, path: PathBuf, arguments: &Arguments) -
     let mut player = StudentPlayer::new(python, path)?;
     if arguments.has("--json") {
         let json = player.play(&story);
-        return print(&json.to_string());
+        return print_raw(&json.to_string());
     }
     play_and_print(player, &story)
 }

@@ -19,7 +19,7 @@ use raft_lab::stdio;
 use raft_lab::text::random::Random;
 
 use crate::net::thread::spawn_error;
-use crate::terminal::output::{Failure, print_line};
+use crate::terminal::output::{Failure, print_line, print_raw};
 
 /// The command-line argument that makes this program run as the cleanup process.
 pub const CLEANUP_ARGUMENT: &str = "keep-temporary-folder";
@@ -113,7 +113,7 @@ pub fn run_cleanup_process() -> Result<(), Failure> {
 
     // Ignore a failure to print, which means that the parent process has exited. Standard input is then closed too, so
     // the cleanup below starts immediately.
-    let _ = print_line(dir.display());
+    let _ = print_raw(&format!("{}\n", dir.display()));
 
     // Wait until standard input closes. The parent writes to it only on a normal shutdown.
     let mut message = Vec::new();

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::terminal::output::{Failure, print};
+use crate::terminal::output::{Failure, print_raw};
 
 /// The refill rate of the token bucket.
 const LINES_PER_SECOND: f64 = 1000.0;
@@ -67,11 +67,11 @@ impl Throttle {
         self.refilled_at = now;
     }
 
-    /// Prints `text`, and returns how long printing took. The bucket does not refill while printing, so a slow terminal
-    /// gets fewer lines.
+    /// Prints `text` with [`print_raw`], and returns how long that took. The bucket does not refill while printing, so
+    /// a slow terminal gets fewer lines.
     pub fn print(&mut self, text: &str) -> Result<Duration, Failure> {
         let started_at = Instant::now();
-        print(text)?;
+        print_raw(text)?;
         let elapsed = started_at.elapsed();
 
         self.refilled_at += elapsed;

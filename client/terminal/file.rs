@@ -19,7 +19,7 @@ use raft_lab::files;
 use raft_lab::text::plain;
 
 use super::container;
-use super::output::{Failure, print_report};
+use super::output::{Failure, ignore_closed_output, print_raw};
 
 /// The number of bytes at the start of an existing file that are inspected to recognise its format.
 const HEAD_BYTES: u64 = 4096;
@@ -169,7 +169,7 @@ impl OutputWriter {
     /// Appends text. If an existing file is being replaced, the text is buffered until `finish`.
     pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
         let result = match &mut self.destination {
-            Destination::Stdout => return print_report(chunk),
+            Destination::Stdout => return ignore_closed_output(print_raw(chunk)),
             Destination::Device { opened } => write_to_device(&self.given_path, opened, chunk),
             Destination::New(new_file) => new_file.locked_file.write_all(chunk.as_bytes()),
             Destination::Existing { new_contents, .. } => {

@@ -4,6 +4,7 @@
 //! prints the error and chooses the exit code.
 //!
 //! Commands print with the functions of this file, because `println!` panics if the reader of a pipe has exited.
+//! Any text may contain a user's input, so all of them except [`print_raw`] escape control characters.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
@@ -11,6 +12,7 @@ use std::process::ExitCode;
 
 use raft_lab::event::paint::is_ansi_terminal;
 use raft_lab::stdio;
+use raft_lab::text::escape_controls;
 
 pub const EXIT_SUCCESS: u8 = 0;
 pub const EXIT_FAILURE: u8 = 1;
@@ -105,6 +107,12 @@ const MAX_EXCERPT_CHARS: usize = 1000;
 /// error, the message quotes `text`, because the user may have no other confirmation that the cluster committed a
 /// write.
 pub fn print(text: &str) -> Result<(), Failure> {
+    print_raw(&escape_controls(text))
+}
+
+/// Like [`print()`], but does not escape control characters. It is for data such as JSON and CSV, and for text with
+/// this program's own colours, in which the caller must have escaped the user's input.
+pub fn print_raw(text: &str) -> Result<(), Failure> {
     match write_to_stdout(text) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Failure::OutputClosed),
@@ -129,7 +137,11 @@ pub fn print_line(line: impl Display) -> Result<(), Failure> {
 /// Like [`print()`], but discards the text if standard output is closed. The command then runs to its end, so its exit
 /// code does not depend on how much of the report was read.
 pub fn print_report(text: &str) -> Result<(), Failure> {
-    match print(text) {
+    ignore_closed_output(print(text))
+}
+
+pub fn ignore_closed_output(print_result: Result<(), Failure>) -> Result<(), Failure> {
+    match print_result {
         Err(Failure::OutputClosed) => Ok(()),
         result => result,
     }
@@ -145,8 +157,11 @@ pub fn repeat_on_terminal(text: &str) {
 
 /// Writes to standard error, ignoring write errors.
 pub fn print_stderr(text: impl Display) {
-    let mut stderr = stdio::stderr();
-    let _ = write!(stderr, "{text}").and_then(|()| stderr.flush());
+    write_to_stderr(&escape_controls(&text.to_string()));
+}
+
+fn write_to_stderr(text: &str) {
+    let _ = stdio::stderr().write_all(text.as_bytes());
 }
 
 /// Moves the cursor to the start of the line (`\r`), and erases the line with an ANSI escape code.
@@ -170,7 +185,7 @@ impl ProgressLine {
 
     pub fn show(&self, text: impl Display) {
         if self.is_enabled {
-            print_stderr(format_args!("{ERASE_LINE}{text}"));
+            write_to_stderr(&format!("{ERASE_LINE}{}", escape_controls(&text.to_string())));
         }
     }
 

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use super::limits::SMALL_STACK;
 use crate::stdio;
+use crate::text::escape_controls;
 
 /// Prints one line to standard error and exits with code 1.
 pub fn fatal(text: &str) -> ! {
-    let line = format!("node: {text}\n");
+    let line = format!("node: {}\n", escape_controls(text));
 
     // Standard error may share a pipe with standard output, and block if nobody reads it. That must not prevent
     // the exit, so write from another thread, and wait for at most a second.

@@ -37,8 +37,8 @@ pub use lock::unpoisoned;
 pub use nearest::nearest;
 pub use numbers::{MAX_NUMBER, hex, number, push_hex, push_number};
 pub use quote::{
-    Strings, cut, is_hidden, is_plainly_quoted, plain, push_plain, push_quoted, push_quoted_plainly, quote, quoted_len,
-    shorten, unplain, unquote,
+    Strings, cut, escape_controls, is_hidden, is_plainly_quoted, plain, push_plain, push_quoted, push_quoted_plainly,
+    quote, quoted_len, shorten, unplain, unquote,
 };
 pub use search::find;
 pub(crate) use str_enum::str_enum;

@@ -16,13 +16,14 @@ use std::io::Write;
 use std::mem;
 use std::path::{self, Path, PathBuf};
 
+use raft_lab::text::escape_controls;
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
 use crate::commands::watch::LiveRows;
 use crate::net::feed::WatchedLine;
 use crate::net::throttle::{self, Throttle};
-use crate::terminal::output::{Failure, print, repeat_on_terminal};
+use crate::terminal::output::{Failure, print_raw, repeat_on_terminal};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 
@@ -86,7 +87,7 @@ impl ClusterOutput {
 
     /// Adds a message from the client, as opposed to a node's log line. The message may span several lines.
     pub fn push_message(&mut self, message: &str) {
-        for line in message.lines() {
+        for line in escape_controls(message).lines() {
             let full_line = format!("client  | {line}\n");
             self.full_lines.push_str(&full_line);
             // If only standard output is redirected, the user still sees the message on the terminal.
@@ -108,7 +109,7 @@ impl ClusterOutput {
     pub fn flush(&mut self) -> Result<(), Failure> {
         let full_lines = mem::take(&mut self.full_lines);
         match &mut self.destination {
-            Destination::PipeOrFile { .. } => print(&full_lines),
+            Destination::PipeOrFile { .. } => print_raw(&full_lines),
             Destination::Terminal(terminal) => terminal.flush(&full_lines),
         }
     }

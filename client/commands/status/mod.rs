@@ -19,7 +19,7 @@ use crate::net::advice::{UnreachableNodes, heal_hint, join_sentences, majority_h
 use crate::net::connection::is_other_service;
 use crate::net::status::{PolledNode, node_failures, poll_all, statuses_of};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, print_report};
+use crate::terminal::output::{Failure, ignore_closed_output, print_raw, print_report};
 
 pub const COMMAND: Command = Command {
     usage: "status [--json]",
@@ -79,7 +79,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
     if arguments.has("--json") {
         let report = json::nodes_to_json(&nodes);
-        print_report(&format!("{report:#}\n"))?;
+        ignore_closed_output(print_raw(&format!("{report:#}\n")))?;
     } else {
         print_text_report(options, &nodes)?;
     }

@@ -22,7 +22,7 @@ use crate::exam::student::source::read_source;
 use crate::net::console::{self, ConsoleCommand};
 use crate::server::{self, ClusterPage};
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print, repeat_on_terminal};
+use crate::terminal::output::{Failure, print, print_raw, repeat_on_terminal};
 use crate::terminal::palette;
 use student_nodes::StudentNodes;
 
@@ -85,7 +85,7 @@ fn printing_output_reader(use_colours: bool, quit_sender: SyncSender<()>) -> Out
             None => format!("client  | {node} has exited; type start {} to reload the file and restart it\n", node.0),
         };
 
-        if print(&text).is_err() {
+        if print_raw(&text).is_err() {
             let _ = quit_sender.try_send(());
         }
     }))

@@ -21,7 +21,7 @@ use raft_lab::stdio;
 use raft_lab::text::utf16::in_utf8;
 
 use crate::terminal::container;
-use crate::terminal::output::{Failure, print};
+use crate::terminal::output::{Failure, print, print_raw};
 
 /// The maximum size of the input file.
 const MAX_LIST_BYTES: u64 = 16 * 1024 * 1024;
@@ -29,7 +29,8 @@ const MAX_LIST_BYTES: u64 = 16 * 1024 * 1024;
 /// Grades the links in `file`, and prints the results as a table.
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
     let text = read_list(file)?;
-    print(&check::format_table(&text, as_csv))
+    let table = check::format_table(&text, as_csv);
+    if as_csv { print_raw(&table) } else { print(&table) }
 }
 
 /// Reads the list of students and links from `file`, or from standard input if `file` is `-`. The input may be in

@@ -16,10 +16,10 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use raft_lab::event::EventKind;
 use raft_lab::stdio;
-use raft_lab::text::cut;
+use raft_lab::text::{cut, escape_controls};
 
 use crate::net::feed::WatchedLine;
-use crate::terminal::output::{Failure, print_report};
+use crate::terminal::output::{Failure, ignore_closed_output, print_raw};
 use crate::terminal::palette;
 use crate::terminal::width::{terminal_width, wrap};
 
@@ -87,6 +87,11 @@ impl Narrator {
 
     /// Prints the text, unless the narrator is quiet.
     pub fn print(&self, text: &str) -> Result<(), Failure> {
+        self.print_styled(&escape_controls(text))
+    }
+
+    /// Prints text that may have colours. Any text from the story must already be escaped.
+    fn print_styled(&self, text: &str) -> Result<(), Failure> {
         if self.quiet { Ok(()) } else { self.print_even_if_quiet(text) }
     }
 
@@ -97,19 +102,20 @@ impl Narrator {
                 let _ = sender.send(text.to_string());
                 Ok(())
             }
-            None => print_report(text),
+            None => ignore_closed_output(print_raw(text)),
         }
     }
 
-    /// Applies an ANSI style, such as [`BOLD`], if colours are enabled.
+    /// Escapes the text, and applies an ANSI style, such as [`BOLD`], if colours are enabled.
     fn paint(&self, style: &str, text: &str) -> String {
-        if self.use_colors { format!("\x1b[{style}m{text}\x1b[0m") } else { text.to_string() }
+        let text = escape_controls(text);
+        if self.use_colors { format!("\x1b[{style}m{text}\x1b[0m") } else { text }
     }
 
     pub fn print_title(&self, name: &str, description: &str) -> Result<(), Failure> {
         let bold_name = self.paint(BOLD, name);
         let separator = if description.is_empty() { "" } else { ": " };
-        self.print(&format!("{bold_name}{separator}{description}\n"))
+        self.print_styled(&format!("{bold_name}{separator}{}\n", escape_controls(description)))
     }
 
     /// Explains the notation of the steps and of the log lines.
@@ -166,7 +172,7 @@ impl Narrator {
 
     fn print_with_prompt(&self, prompt: char, command: &str) -> Result<(), Failure> {
         let line = self.paint(CYAN, &format!("{prompt} {command}"));
-        self.print(&format!("   {line}\n"))
+        self.print_styled(&format!("   {line}\n"))
     }
 
     /// Prints an indented line, such as the output of a command.
@@ -176,9 +182,9 @@ impl Narrator {
 
     pub fn print_passed_claim(&self, claim: &str) -> Result<(), Failure> {
         let check_mark = self.paint(GREEN, "✓");
-        let paragraph = format_paragraph(claim, "     ", self.width);
+        let paragraph = format_paragraph(&escape_controls(claim), "     ", self.width);
         // The check mark takes the place of the first line's indent.
-        self.print(&format!("   {check_mark} {}", paragraph.trim_start()))
+        self.print_styled(&format!("   {check_mark} {}", paragraph.trim_start()))
     }
 
     /// Prints log lines of the nodes, collapsing repetitive lines and truncating long lines.
@@ -194,7 +200,7 @@ impl Narrator {
         if should_collapse {
             text.push_str(&format!("       … and {} more like these\n", hidden.len()));
         }
-        self.print(&text)
+        self.print_styled(&text)
     }
 
     /// Appends the indented log line and a line break to `text`.
@@ -212,12 +218,12 @@ impl Narrator {
     pub fn print_pass(&self, name: &str) -> Result<(), Failure> {
         let blank_line = if self.quiet { "" } else { "\n" };
         let verdict = self.paint(BOLD_GREEN, "PASS");
-        self.print_even_if_quiet(&format!("{blank_line}{verdict} {name}\n"))
+        self.print_even_if_quiet(&format!("{blank_line}{verdict} {}\n", escape_controls(name)))
     }
 
     pub fn print_fail(&self, name: &str, reason: &str) -> Result<(), Failure> {
         let verdict = self.paint(BOLD_RED, "FAIL");
-        self.print_even_if_quiet(&format!("{verdict} {name}: {reason}\n"))
+        self.print_even_if_quiet(&format!("{verdict} {}: {}\n", escape_controls(name), escape_controls(reason)))
     }
 }
 

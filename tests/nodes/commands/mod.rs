@@ -18,6 +18,8 @@ mod resume;
 mod scenario;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;
+#[cfg(unix)]
+mod user_text;
 mod verify;
 mod verify_checks;
 mod watch;
