@@ -10,7 +10,7 @@
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::Changes;
 use raft_lab::session::exchange::Exchange;
-use raft_lab::text::{cut, plain, quote};
+use raft_lab::text::{cut, quote};
 use raft_lab::types::LOG_KEY;
 
 use crate::terminal::options::Options;
@@ -92,8 +92,24 @@ fn verification_command(change: &Change, options: &Options) -> String {
         return options.client_command("log");
     }
 
-    // Shell-quote an ordinary key. Escape a key with control characters, which must not reach the terminal.
-    let is_printable = plain(key) == key;
-    let quoted_key = if is_printable { quote_word(key) } else { quote(key) };
-    options.client_command(&format!("get {quoted_key}"))
+    // The key must not be taken for an option.
+    let separator = if key.starts_with('-') { "-- " } else { "" };
+    options.client_command(&format!("get {separator}{}", quote_word(key)))
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_lab::settings::cluster::Cluster;
+    use raft_lab::types::WriteKind;
+
+    use super::*;
+    use crate::terminal::options::{Audience, DEFAULT_TIMEOUT};
+
+    #[test]
+    fn suggested_command_reads_the_same_key() {
+        let cluster = Cluster::of_size(3).unwrap();
+        let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
+        let command = verification_command(&Change::write(WriteKind::Put, r"--ü\$HOME", ["v"]), &options);
+        assert!(command.ends_with(r" get -- '--ü\$HOME'"), "{command}");
+    }
 }

@@ -6,9 +6,8 @@ use std::env;
 /// The punctuation that needs no quotes.
 const SAFE_PUNCTUATION: &str = if cfg!(windows) { r"-_./:\" } else { "-_./:" };
 
-/// How to write `'` between single quotes. PowerShell doubles it. In a POSIX shell, one has to close the quotes, write
-/// `\'`, and open the quotes again.
-const ESCAPED_QUOTE: &str = if cfg!(windows) { "''" } else { r"'\''" };
+/// PowerShell takes all of these for a single quote.
+const POWERSHELL_QUOTES: [char; 5] = ['\'', '‘', '’', '‚', '‛'];
 
 /// Returns the name by which this program was invoked, quoted for the shell.
 pub fn quoted_program_name() -> String {
@@ -34,19 +33,51 @@ pub fn format_glob(dir: &str, pattern: &str) -> String {
         let glob = format!(r"{dir}\{pattern}");
         format!("(Convert-Path {})", quote_word(&glob))
     } else {
-        format!("{}/{pattern}", quote_word(dir))
+        // The paths must not look like options.
+        let prefix = if dir.starts_with('-') { "./" } else { "" };
+        format!("{prefix}{}/{pattern}", quote_word(dir))
     }
 }
 
-/// Returns the text as a single shell word, quoting it if necessary.
+/// Returns the text as a single shell word without control characters, quoting it if necessary.
 pub fn quote_word(text: &str) -> String {
     let has_only_safe_chars = text.chars().all(|c| c.is_alphanumeric() || SAFE_PUNCTUATION.contains(c));
     if has_only_safe_chars && !text.is_empty() {
         return text.to_string();
     }
 
-    let escaped = text.replace('\'', ESCAPED_QUOTE);
+    if cfg!(windows) { quote_for_powershell(text) } else { quote_for_posix_shell(text) }
+}
+
+fn quote_for_posix_shell(text: &str) -> String {
+    if !text.contains(char::is_control) {
+        // To write `'`, close the quotes, write `\'`, and open the quotes again.
+        return format!("'{}'", text.replace('\'', r"'\''"));
+    }
+
+    // `printf` works in every shell, but `$(…)` drops final newlines. These need `$'\n'`, which old shells lack.
+    let start = text.trim_end_matches('\n');
+    let final_newlines = r"$'\n'".repeat(text.len() - start.len());
+    let escaped = escape_special_chars(start, |c| c.to_string().bytes().map(|byte| format!(r"\{byte:03o}")).collect());
+    format!(r#""$(printf '{escaped}')"{final_newlines}"#)
+}
+
+fn quote_for_powershell(text: &str) -> String {
+    if text.contains(char::is_control) {
+        let escaped = escape_special_chars(text, |c| format!("$([char]::ConvertFromUtf32({}))", u32::from(c)));
+        return format!("\"{escaped}\"");
+    }
+
+    let mut escaped = text.to_string();
+    for quote in POWERSHELL_QUOTES {
+        escaped = escaped.replace(quote, &format!("{quote}{quote}"));
+    }
     format!("'{escaped}'")
+}
+
+/// Escapes everything except letters, digits and the usual punctuation of a path.
+fn escape_special_chars(text: &str, escape: fn(char) -> String) -> String {
+    text.chars().map(|c| if c.is_alphanumeric() || " _./".contains(c) { c.to_string() } else { escape(c) }).collect()
 }
 
 #[cfg(test)]
@@ -66,5 +97,24 @@ mod tests {
         {
             assert_eq!(quote_word(text), quoted);
         }
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn shell_passes_exactly_the_quoted_text() {
+        for text in [r"a\b $HOME `x` *", "O'Brien’s", "-ü\x1b[2J%s\\n'$x\u{9b}7", "a\tb\nc\r", "a\n\n", "\n"] {
+            let word = quote_word(text);
+            assert!(!word.contains(char::is_control), "{word:?}");
+
+            let shell = if text.ends_with('\n') { "bash" } else { "sh" };
+            let output = std::process::Command::new(shell).args(["-c", &format!("printf '<%s>' {word}")]).output();
+            assert_eq!(String::from_utf8(output.unwrap().stdout).unwrap(), format!("<{text}>"), "{word}");
+        }
+    }
+
+    #[test]
+    fn powershell_gets_typographic_quotes_and_control_characters() {
+        assert_eq!(quote_for_powershell("O’Brien's"), "'O’’Brien''s'");
+        assert_eq!(quote_for_powershell("ü\x1b"), "\"ü$([char]::ConvertFromUtf32(27))\"");
     }
 }

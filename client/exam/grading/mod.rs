@@ -102,16 +102,17 @@ fn report_results(
     let mut exit_codes = Vec::new();
     for (index, file) in submissions.rows.iter().enumerate() {
         let outcomes = result_collector.wait_for(index)?;
-        let name = plain(&file.display().to_string());
+        let path = file.display().to_string();
+        let name = plain(&path);
 
         let summary = report::summarise(&outcomes);
         summary_lines.push_str(&format!("  {name}: {}\n", summary.text));
         exit_codes.push(summary.exit_code);
 
-        let file_report = report::format_report(&name, &outcomes) + &submissions.skip_notice(file);
+        let file_report = report::format_report(&path, &outcomes) + &submissions.skip_notice(file);
         exam_output.print(&file_report)?;
         if let Some(dir) = pages_dir {
-            let page_list = pages::save_pages(dir, &name, &outcomes);
+            let page_list = pages::save_pages(dir, &path, &outcomes);
             exam_output.print(&page_list)?;
         }
         exam_output.add_csv_row(&grade_table::row(checks, &outcomes, &name))?;

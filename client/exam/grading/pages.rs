@@ -25,7 +25,7 @@ const HTML_FILE: OutputFileKind = OutputFileKind {
 /// was not saved.
 pub fn save_pages(dir: &Path, file: &str, outcomes: &[CheckOutcome]) -> String {
     // `../ada/node.py` becomes `ada-node`. A leading `.` would hide the page, and a leading `-` would look like a flag.
-    let flat_name = file.trim_end_matches(".py").replace(['/', '\\'], "-");
+    let flat_name = plain(file).trim_end_matches(".py").replace(['/', '\\'], "-");
     let name_prefix = flat_name.trim_start_matches(['.', '-']);
 
     let mut report_lines = String::new();

@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
+use raft_lab::text::plain;
+
 use super::checks::{CheckGroup, CheckOutcome, Grade};
 use super::problem::Explanation;
 use super::result::{CheckError, CheckFailure};
@@ -48,7 +50,8 @@ pub fn format_report(file: &str, outcomes: &[CheckOutcome]) -> String {
     let table = format_table(outcomes);
     let failures = format_failures(outcomes, file);
     let summary = summarise(outcomes).text;
-    format!("\n{file}\n{table}{failures}\n{file}: {summary}\n")
+    let name = plain(file);
+    format!("\n{name}\n{table}{failures}\n{name}: {summary}\n")
 }
 
 /// Formats one row per check, under a heading for each group. If the nodes do not start, only that check gets a row.
@@ -220,7 +223,9 @@ fn group_by_key<K: PartialEq, V>(pairs: Vec<(K, V)>) -> Vec<(K, Vec<V>)> {
 /// Returns the command that replays the story. Returns `None` if the story is empty, or if `client play` would not
 /// recognise the file name as a Python file.
 pub fn replay_command(file: &str, story: &[String]) -> Option<String> {
-    if story.is_empty() || !is_python_file(Path::new(file)) {
+    // A name that is not UTF-8 has lost bytes in `file`, and the client accepts no such argument.
+    let is_inexact = file.contains(char::REPLACEMENT_CHARACTER);
+    if story.is_empty() || is_inexact || !is_python_file(Path::new(file)) {
         return None;
     }
 

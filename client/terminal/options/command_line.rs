@@ -75,7 +75,7 @@ impl<'a> CommandLine<'a> {
 
         // `flags::read` calls these closures only if it needs them.
         let take_value = || remaining_words.next();
-        let describe_unknown = |flag: &str| unknown_flag_message(self.command, flag);
+        let describe_unknown = |_: &str| unknown_flag_message(self.command, word);
         let parsed = flags::read(known_flags.into_iter(), word, take_value, describe_unknown);
         let (flag, value) = parsed.map_err(Failure::Usage)?;
 

@@ -11,6 +11,7 @@ use raft_lab::types::NodeId;
 
 use super::command::{Command, GLOBAL_FLAGS, accepted_flags};
 use crate::terminal::runner::Runner;
+use crate::terminal::shell::quote_word;
 
 /// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
 /// do not list them.
@@ -60,7 +61,8 @@ fn parse_node(text: &str) -> Option<NodeId> {
 }
 
 /// Returns the message for a flag that `command` does not have. `command` is `None` if no command has been read yet.
-pub(super) fn unknown_flag_message(command: Option<&Command>, flag: &str) -> String {
+pub(super) fn unknown_flag_message(command: Option<&Command>, word: &str) -> String {
+    let (flag, _value) = word.split_once('=').unwrap_or((word, ""));
     let Some(command) = command else {
         let suggestion = suggest_flag(flag, GLOBAL_FLAGS.to_vec());
         return format!("unknown option {flag:?} before the command; {suggestion}");
@@ -72,7 +74,7 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, flag: &str) -> Str
     // If the usage line is like `append TEXT…`, the user may have meant a text that happens to start with `--`.
     let takes_text = command.usage.contains("TEXT") || command.usage.contains("KEY");
     if takes_text {
-        message += &format!(". To pass the text {flag:?}, write `-- {flag}`");
+        message += &format!(". To pass the text {word:?}, write `-- {}`", quote_word(word));
     }
     message
 }

@@ -41,3 +41,9 @@ fn control_characters_are_printed_as_escapes() {
         assert!(!printed.contains(r"u{1b}[0m"), "the client's own colours must work: {arguments:?}: {printed:?}");
     }
 }
+
+#[test]
+fn text_that_looks_like_option_is_suggested_whole_and_quoted() {
+    let output = client_command(&[&unused_address()], &["append", "--größe=$HOME; ls"]).output().unwrap();
+    assert!(utf8(&output.stderr).contains("write `-- '--größe=$HOME; ls'`"), "{output:?}");
+}

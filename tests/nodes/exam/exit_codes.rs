@@ -78,6 +78,14 @@ fn oversized_file_is_refused_without_stopping_other_grades() {
 
 #[test]
 #[ignore = "needs python3"]
+fn replay_command_has_the_exact_file_name() {
+    let dir = TempDir::new();
+    write_file(&dir, r"Jörg\node.py", "raise SystemExit");
+    assert_exam_result(&dir, &["starts", r"Jörg\node.py"], 1, r" play 'Jörg\node.py' story.");
+}
+
+#[test]
+#[ignore = "needs python3"]
 fn usage_error_prints_one_line() {
     let dir = TempDir::new();
     write_file(&dir, "good.py", REFERENCE_NODE);
