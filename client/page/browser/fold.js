@@ -11,8 +11,9 @@
   // What a node loses when it restarts. `ballots`: for each voter in this round of a candidate, true if its vote has
   // arrived, else the line in which it denied its vote, or false. `denials`: each voter's last such line, of any round.
   // `preVote`: the round began with a pre-vote. `steppedDown`: the line in which it gave up the leadership, until it
-  // knows a leader again. `missing`: a committed entry that it has lost, and waits for.
-  const FORGOTTEN = { ballots: {}, denials: {}, preVote: false, steppedDown: null, missing: '' };
+  // knows a leader again. `missing`: a committed entry that it has lost, and waits for. `hasVoted`: it has voted since
+  // its start.
+  const FORGOTTEN = { ballots: {}, denials: {}, preVote: false, steppedDown: null, missing: '', hasVoted: false };
   // A node without faults. `isolated`: one fault has cut all its links. These objects are replaced, never changed.
   const HEALED = { cut: {}, delay: {}, loss: {}, hold: {}, timerOff: false, isolated: false };
 
@@ -20,7 +21,7 @@
   // the nodes run a student's program, and their lines are calls. `held`: each node has its own time, which passes only
   // when a story lets it. `committed`: for each term, the highest index that any node has ever committed. `fates`: the
   // last entries that were overwritten or skipped. `notice`: the newest of them, until the next write, election or
-  // fault. `gaps`: lines about entries were skipped. `origins`: the first line of each cluster that has replaced an
+  // fault. `gaps`: lines are missing. `origins`: the first line of each cluster that has replaced an
   // earlier one. `candidacies`: see `noteElection`.
   function empty(size) {
     const state = { nodes: [], sends: [], at: 0, top: 0, size, faults: false, student: false, held: false, committed: {}, fates: [], notice: null, gaps: false, origins: [], candidacies: [], firstCommitAt: Infinity };
@@ -40,12 +41,16 @@
       hasRun: false,
       // Whether a line has shown where its log ends. Until then, `cells` is empty, but the log may not be.
       hasLog: false,
+      // Whether a line has shown its commitIndex.
+      hasCommit: false,
       // The START line in which it got an empty disk, although it had entries, or the cluster had committed some.
       wiped: null,
       // `cells`: the entries from index `first` on, {t, w, at}: their terms, their strings, and when they came. The
-      // node also has the entries before `first`, but their terms and strings are not kept. `opens`: if the node leads,
-      // the index of the first entry of its term.
-      first: 1, cells: [], snap: 0, commit: 0, match: {}, opens: 1, peers: {},
+      // node also has the entries before `first`, but their terms and strings are not kept.
+      first: 1, cells: [], snap: 0, commit: 0, peers: {},
+      // If it leads, by follower: the last acknowledged index, and nextIndex while they have no connection. A value
+      // that no line has shown is absent.
+      match: {}, next: {},
     };
   }
 
@@ -128,6 +133,8 @@
     if (line.newDisk && (end(node) || state.firstCommitAt < line.at)) node.wiped = line;
     const kept = line.newDisk ? 0 : line.last.i;
     cutTail(node, kept + 1);
+    // If the node has lost acknowledged entries, no line shows when the leader resets matchIndex.
+    for (const peer of state.nodes) if (peer.match[node.id] > kept) delete peer.match[node.id];
     if (kept > end(node)) {
       node.first = kept;
       node.cells = [{ t: line.last.t, w: '', at: line.at }];
@@ -277,6 +284,19 @@
     else if (type === 'waitEnded') node.missing = '';
   }
 
+  // A leader is about to append entries. It sends nothing to a disconnected follower, whose nextIndex therefore stays.
+  function keepNextIndexes(state, lead, line) {
+    const opensTerm = !line.client && !line.disks;
+    for (const { id } of state.nodes) {
+      if (['lost', 'offline'].includes(lead.peers[id])) lead.next[id] = opensTerm ? line.first.i : nextIndex(state, lead, id);
+    }
+  }
+
+  // Lines of this node are missing, and may have changed its variables.
+  function forgetVariables(node) {
+    Object.assign(node, { votedFor: node.votedFor || null, hasCommit: false, match: {}, next: {}, peers: {} });
+  }
+
   const ROLE = {
     beatHeard: (state, node, line) => { node.leader = line.peer; node.resetAt = line.at; },
     beatSent: (state, node, line) => { node.resetAt = line.at; },
@@ -286,18 +306,18 @@
       node.since = line.at;
       node.resetAt = line.at;
       node.leader = line.role === 'LEADER' ? node.id : 0;
-      if (line.role === 'LEADER') Object.assign(node, { match: {}, opens: end(node) + 1 });
+      if (line.role === 'LEADER') Object.assign(node, { match: Object.fromEntries(state.nodes.map(({ id }) => [id, 0])), next: {} });
       if (line.role === 'LEADER') state.notice = null;
       if (line.role === 'LEADER') for (const one of state.nodes) one.timedOut = null;
       if (oldRole === 'LEADER') node.steppedDown = line;
-      if (line.role === 'CANDIDATE') node.votedFor = node.id;
+      if (line.role === 'CANDIDATE') Object.assign(node, { votedFor: node.id, hasVoted: true });
       Object.assign(node, { votes: 1, ballots: {}, preVote: oldRole === 'PRE-CAND' });
     },
     askedAgain: (state, node, line) => { Object.assign(node, { votes: 1, ballots: {}, resetAt: line.at }); },
     voteSelf: (state, node, line) => { Object.assign(node, { votes: line.votes, votedFor: node.id }); },
     denied,
     granted: (state, node, line) => {
-      if (!line.pre) Object.assign(node, { resetAt: line.at, votedFor: line.peer });
+      if (!line.pre) Object.assign(node, { resetAt: line.at, votedFor: line.peer, hasVoted: true });
       // The voter may have denied an earlier request of the same term.
       const candidate = of(state, line.peer);
       if (candidate.ballots[node.id]?.kind) candidate.ballots = { ...candidate.ballots, [node.id]: false };
@@ -310,6 +330,7 @@
     received: counted,
     refused: counted,
     append: (state, node, line) => {
+      if (!line.source) keepNextIndexes(state, node, line);
       put(node, line);
       if (line.client) state.notice = null;
       if (line.source) {
@@ -317,7 +338,7 @@
         node.resetAt = line.at;
       }
     },
-    replicated: (state, node, line) => { node.match[line.peer] = Math.max(node.match[line.peer] || 0, line.last.i); },
+    replicated: (state, node, line) => { node.match[line.peer] = line.last.i; },
     commit: (state, node, line) => {
       for (let i = Math.max(line.first.i, node.first); i < Math.min(line.last.i, end(node) + 1); i++) markCommitted(state, { i, t: cell(node, i).t });
       markCommitted(state, line.last);
@@ -345,6 +366,7 @@
     },
     peer: (state, node, line) => {
       node.peers[line.peer] = line.state;
+      if (line.state === 'connected') delete node.next[line.peer];
       const peer = of(state, line.peer);
       // If the lines of a node are missing, only its peers show that it has started.
       if (line.state === 'connected' && !peer.known) peer.up = true;
@@ -366,6 +388,8 @@
       const node = of(state, line.peer);
       node.heard = true;
       if (node.known) node.up = true;
+    } else if (line.missedNode) {
+      forgetVariables(of(state, line.missedNode));
     } else if (line.kind === 'send') {
       if (line.state === 'asked') return void asked(state, line.words, line.at);
       const send = state.sends.find((known) => known.words === line.words && !known.took && !known.why);
@@ -379,7 +403,7 @@
   function apply(state, line) {
     state.at = line.at;
     if ((line.kind === 'fault' && line.does !== 'heal') || (line.kind === 'webLost' && line.down)) state.notice = null;
-    state.gaps ||= line.kind === 'webSkipped';
+    state.gaps ||= line.kind === 'webSkipped' || Boolean(line.hole);
     if (line.node === 0) return web(state, line);
     // A line may name a node that has not logged anything yet.
     of(state, Math.max(line.peer || 0, line.source || 0));
@@ -389,6 +413,7 @@
     const lives = node.up || !node.known || !state.student || line.kind === 'start';
     // In a new term the node knows no leader at first.
     if (node.term !== line.term) Object.assign(node, { term: line.term, leader: 0, votedFor: node.known ? 0 : null });
+    if (line.hole) forgetVariables(node);
     Object.assign(node, { known: true, hasRun: true, heard: true, up: lives, returns: false });
     const oldRole = node.role;
     if (node.role !== line.role) node.since = line.at;
@@ -396,6 +421,7 @@
     // A student's node forgets its term when it ends.
     state.top = state.student ? Math.max(...state.nodes.map(({ term }) => term)) : Math.max(state.top, line.term);
     node.hasLog ||= ['start', 'append', 'commit', 'installed'].includes(line.kind);
+    node.hasCommit ||= ['start', 'commit', 'installed'].includes(line.kind);
     if (ROLE[line.kind]) ROLE[line.kind](state, node, line, oldRole);
     noteElection(state, node, line);
     if (node.role === 'LEADER') node.leader = node.id;
@@ -405,7 +431,7 @@
   }
 
   function clone(state) {
-    const copy = (node) => ({ ...node, cells: node.cells.slice(), match: { ...node.match }, peers: { ...node.peers } });
+    const copy = (node) => ({ ...node, cells: node.cells.slice(), match: { ...node.match }, next: { ...node.next }, peers: { ...node.peers } });
     return { ...state, nodes: state.nodes.map(copy), sends: state.sends.map((send) => ({ ...send })) };
   }
 
@@ -435,14 +461,18 @@
     return fault?.kind === 'cut' || fault?.words === '100%';
   }
 
-  // The index of the entry that the leader sends to this node next (next_index). If it can reach the node, all entries
-  // are under way already.
+  // The leader's matchIndex for this node, or null if the lines do not determine it. The leader logs no acknowledgement
+  // of entries that its snapshot covers. One change is missed: if a rejection arrives after a later acknowledgement,
+  // matchIndex is 0 until the next reply (src/raft/extensions/damaged_follower.rs).
+  const matchIndex = (lead, id) => (lead.match[id] >= lead.snap ? lead.match[id] : null);
+
+  // The same for nextIndex. The leader does not log it, but it is above matchIndex, and at most the last index + 1. A
+  // snapshot moves it past the entries that the snapshot covers.
   function nextIndex(state, lead, id) {
-    const away = !state.nodes[id - 1].up || (trouble(state, lead.id, id) || {}).kind === 'cut';
-    if (!away) return end(lead) + 1;
-    return lead.match[id] ? lead.match[id] + 1 : lead.opens;
+    if (lead.hasLog && matchIndex(lead, id) === end(lead)) return end(lead) + 1;
+    return lead.next[id] > lead.snap ? lead.next[id] : null;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, nextIndex, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, matchIndex, nextIndex, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings };
   Object.assign(Page, { fold });
 })();

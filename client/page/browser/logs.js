@@ -1,7 +1,7 @@
 // The logs of all nodes side by side: a column for each index, a row for each node.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, entries, fixed, fold, heading, make, meaning, plain } = Page;
+  const { aims, entries, fixed, fold, heading, make, meaning, plain, variablesOf } = Page;
   // Widths in pixels: the least for a cell without a string and with one, the most for any cell, and the padding around
   // it.
   const [CELL, STRING, WIDEST, PADDING] = [38, 62, 124, 4];
@@ -62,19 +62,18 @@
       const widths = this.widths(state, last);
       const room = widths.length;
       const key = JSON.stringify([widths, picked, state.fates.length, state.fates.at(-1)?.i, state.nodes.map((node) => [
-        node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.hasLog, node.heard, node.match, node.cut, node.votedFor,
+        node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.hasLog, node.heard, variablesOf(state, node),
         node.cells.slice(-room).map((cell) => [cell.t, cell.w]),
       ])]);
       if (key === this.box.said || (isNewest && this.aimed())) return;
       this.box.said = key;
       const from = Math.max(1, last - room + 1);
       const columns = widths.map((_, n) => from + n);
-      const lead = fold.leader(state);
       const table = fixed(make('table', state.nodes.length > 5 ? 'most-nodes' : state.nodes.length > 3 ? 'many' : ''));
       table.createCaption().textContent = 'The log of each node.';
       table.append(this.heads(columns, from, widths));
       const body = table.createTBody();
-      for (const node of state.nodes) body.append(this.row(node, columns, from, lead, picked, state));
+      for (const node of state.nodes) body.append(this.row(node, columns, from, picked, state));
       table.append(this.foot(state, columns, from, picked));
       this.draw(table);
       if (this.box.scrollWidth > this.width && this.width >= NARROW && room > 2) {
@@ -122,7 +121,7 @@
       return heads;
     }
 
-    row(node, columns, from, lead, picked, state) {
+    row(node, columns, from, picked, state) {
       const row = make('tr', node.up && node.known ? '' : 'down');
       const name = heading('row', 'name');
       const letter = !node.up ? '×' : node.known ? meaning.letter(node) : '?';
@@ -134,15 +133,13 @@
         old.append(make('span', node.snap >= through && node.snap > 0 ? 'long snap' : 'long', through > 1 ? `1–${through}` : through > 0 ? '1' : ''));
         row.append(old);
       }
-      for (const i of columns) row.append(this.cell(node, i, lead, picked, state));
-      row.append(make('td', 'voted', String((node.votedFor ?? '?') || '–')), make('td', 'commit', String(node.hasLog ? node.commit : '?')));
-      const follows = lead && lead.id !== node.id;
-      row.append(make('td', 'match', follows ? String(lead.match[node.id] || 0) : '–'));
-      row.append(make('td', 'next', follows ? String(fold.nextIndex(state, lead, node.id)) : '–'));
+      const variables = variablesOf(state, node);
+      for (const i of columns) row.append(this.cell(node, i, variables.next.text === String(i), picked, state));
+      for (const [name] of VARIABLES) row.append(Object.assign(make('td', name, variables[name].text), { title: variables[name].tooltip }));
       return row;
     }
 
-    cell(node, i, lead, picked, state) {
+    cell(node, i, isNext, picked, state) {
       const td = make('td', 'at');
       const entry = i < node.first ? null : fold.cell(node, i);
       if (i < node.first && i <= fold.end(node) && i <= Math.max(node.snap, node.first - 1) && node.known) {
@@ -154,8 +151,7 @@
         return td;
       }
       if (!entry) {
-        const next = lead && lead.id !== node.id && fold.nextIndex(state, lead, node.id) === i;
-        td.append(make('span', next && node.up ? 'void next' : 'void', ''));
+        td.append(make('span', isNext && node.up ? 'void next' : 'void', ''));
         return td;
       }
       const look = fold.fateOf(state, i, entry.t)?.skipped ? 'skipped' : i <= node.commit ? 'solid' : 'dashed';

@@ -13,7 +13,7 @@
     constructor(page, { pane, band, menu }) {
       this.page = page;
       this.menu = menu;
-      this.run = { lines: [], verdict: null };
+      this.run = { lines: [], variables: [], verdict: null };
       // An object while Run is on, and a new one each time; else null.
       this.running = null;
       this.play = new Play({
@@ -151,12 +151,15 @@
 
     // --- drawing
 
-    // The state as entries.js needs it. The messages in flight are known only between two commands.
+    // The state as entries.js needs it. The messages in flight and the real variables are known only between two
+    // commands.
     scene(state) {
       const { lines } = this.page.tape;
       const [step, next] = [this.step(), lines[this.page.at()]];
       const factsOnly = this.play.goal?.reached === null || this.play.story.some((line) => /^lab .*bug=/.test(line));
-      return { ...state, factsOnly, messages: next?.step === step ? null : this.play.underWay(step) };
+      if (next?.step === step) return { ...state, factsOnly, messages: null };
+      const variables = this.run.variables.findLast((one) => one.step <= step)?.nodes;
+      return { ...state, factsOnly, messages: this.play.underWay(step), variables };
     }
 
     // The time that is shown. A `run` command at the end lasts beyond its last line.

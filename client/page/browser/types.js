@@ -69,6 +69,8 @@
  *
  * @property {string} role 'FOLLOWER', 'PRE-CAND', 'CANDIDATE' or 'LEADER'
  * @property {number} term
+ * @property {number | null} votedFor 0 for nobody; null if it is unknown
+ * @property {boolean} hasVoted it has voted since its start
  * @property {number} leader the id of the leader that it knows, or 0
  * @property {number} low its shortest election timeout in milliseconds
  * @property {number} high its longest election timeout in milliseconds; 0 if it is unknown
@@ -84,7 +86,8 @@
  * @property {{t: number, w: string}[]} cells the term and the text of its entries from index `first` on
  * @property {number} first
  * @property {number} commit its commitIndex
- * @property {Record<number, number>} match its matchIndex for each follower
+ * @property {boolean} hasCommit a line has shown that commitIndex
+ * @property {Record<number, number>} match by follower: the last acknowledged index that its lines show
  * @property {string} missing a committed entry that it has lost, such as `2@1`; or ''
  *
  * @property {number} pausedUntil the time at which its pause ends
@@ -121,6 +124,11 @@
 /** @typedef {{from: number, to: number, text: string}} Message a message between two nodes */
 
 /**
+ * The real variables of a simulated node: see client/page/play.rs.
+ * @typedef {{votedFor: number | null, followers: {id: number, nextIndex: number, matchIndex: number}[]}} Variables
+ */
+
+/**
  * The cluster after some log lines: see fold.js. The optional members are added by main.js and story.js.
  * @typedef {object} State
  * @property {Node[]} nodes in the order of their ids
@@ -135,6 +143,7 @@
  * @property {{words: string, state: string, signs: Record<number, string>}[]} sends the last requests of clients.
  *   `signs` is non-empty for each node of a student that has the string.
  * @property {Message[] | null} [messages] the messages in flight, if they are known
+ * @property {Variables[]} [variables] in the order of the nodes, if they are known
  * @property {boolean} [factsOnly] leave out what follows from the rules of Raft, because the nodes may have a bug, or
  *   because the reader is to find it out
  */

@@ -74,7 +74,7 @@
     const stall = explainStall(state, node);
     if (stall?.namesLeader) return join(...stall.sentences);
     if (stall) return join(role, ...stall.sentences);
-    return node.commit > 0 ? `${role} Its commitIndex is ${node.commit}.` : role;
+    return node.hasCommit && node.commit > 0 ? `${role} Its commitIndex is ${node.commit}.` : role;
   }
 
   /**
@@ -202,7 +202,7 @@
   function describeCommitLag(state, node) {
     const nextIndex = node.commit + 1;
     const nextEntry = entryAt(node, nextIndex);
-    if (!nextEntry || !isCommitted(state, nextIndex, nextEntry.t)) return '';
+    if (!node.hasCommit || !nextEntry || !isCommitted(state, nextIndex, nextEntry.t)) return '';
 
     const cause = `the node has not learned from a leader that entry ${nextIndex} is committed`;
     return `node_${node.id}'s commitIndex is ${node.commit}: ${cause}.`;

@@ -50,6 +50,7 @@ mod playback;
 mod script;
 mod state;
 mod timers;
+mod variables;
 
 // These tests are submodules, because they need the private state of the simulated cluster.
 #[cfg(test)]
@@ -71,8 +72,12 @@ pub use network::InFlight;
 use output::run_line;
 pub use output::{LineContent, PlayedStory, RunLine};
 pub use playback::story;
+#[doc(hidden)]
+pub use playback::story_with_variables;
 pub use script::{Line, MAX_STORY, Story, read_story};
 pub use state::ClientAnswer;
+#[doc(hidden)]
+pub use variables::{FollowerIndexes, NodeVariables, Variables};
 
 use crate::raft::Raft;
 use crate::types::Persistent;

@@ -20,6 +20,7 @@ use super::network::MessageLog;
 use super::output::{LineContent, PlayedStory, RunLine, run_line};
 use super::script::{Line, Story};
 use super::state::{TraceItem, VirtualCluster};
+use super::variables::{self, Variables};
 use crate::event::Event;
 use crate::event::mark::Marker;
 use crate::text::TimeOfDay;
@@ -32,18 +33,26 @@ const CLAIM_COST_DIVISOR: usize = 8;
 
 /// Plays a story in virtual time.
 pub fn story(text: &str) -> PlayedStory {
+    let (run, _) = story_with_variables(text);
+    run
+}
+
+/// Like [`story`], but also returns each change of the nodes' variables.
+pub fn story_with_variables(text: &str) -> (PlayedStory, Vec<Variables>) {
     let Story { lines, wrong: parse_error } = Story::read(text);
 
     let mut playback = Playback::default();
     // The seed determines the random ids of the nodes' disks, which must differ between stories.
     playback.cluster.disk_seed = checksum(&lines).into();
 
+    let mut history = Vec::new();
     for (step, line) in (1..).zip(lines) {
         if let Err(reason) = playback.play_line(step, &line) {
-            return playback.finish(Some(line.error_message(&reason)));
+            return (playback.finish(Some(line.error_message(&reason))), history);
         }
+        variables::record(&mut history, step, &playback.cluster);
     }
-    playback.finish(parse_error)
+    (playback.finish(parse_error), history)
 }
 
 fn checksum(lines: &[Line]) -> u32 {

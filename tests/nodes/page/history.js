@@ -1,5 +1,5 @@
-// What happened in a story, from the real states of its nodes (recorded_story.rs). It uses nothing that the page has
-// computed.
+// What happened in a story, from the real states of its nodes (recorded_story.rs). The expected values use nothing
+// that the page has computed.
 const key = ({ i, t, w }) => `${i}@${t} ${w}`;
 const holds = (node, entry) => node.log.some((own) => own.i === entry.i && key(own) === key(entry));
 const holders = (nodes, entry) => nodes.filter((node) => holds(node, entry));
@@ -61,4 +61,20 @@ class RaftHistory {
   }
 }
 
-globalThis.oracle = { RaftHistory, holders, holds, key };
+// Compares the table's four columns with the real nodes. Returns the first wrong cell, or ''. `mayBeUnknown`: the
+// columns in which `?` is right too.
+function wrongCell(state, nodes, mayBeUnknown) {
+  const [leader] = nodes.filter(({ role }) => role === 'leader').sort((a, b) => b.term - a.term);
+  for (const { id, vote, commit } of nodes) {
+    const cells = globalThis.Page.variablesOf(state, state.nodes[id - 1]);
+    const real = { voted: vote || undefined, commit, match: leader?.match[id], next: leader?.next[id] };
+    for (const [column, value = '–'] of Object.entries(real)) {
+      const { text, tooltip } = cells[column];
+      if (text === '?' && tooltip && mayBeUnknown.includes(column)) continue;
+      if (text !== String(value)) return `node_${id} has ${text} in the column "${column}", and not ${value}`;
+    }
+  }
+  return '';
+}
+
+globalThis.oracle = { RaftHistory, holders, holds, key, wrongCell };

@@ -78,9 +78,11 @@ fn volatile_state_as_js(raft: &Raft) -> String {
     let commit = raft.commit_index();
     let leader = raft.leader().map_or(0, |id| id.0);
     let ballots = ballots_as_js(raft);
-    let indexes: String = raft.progress().iter().map(|(id, _, index)| format!("{}: {index}, ", id.0)).collect();
+    let next: String = raft.progress().iter().map(|(id, index, _)| format!("{}: {index}, ", id.0)).collect();
+    let matched: String = raft.progress().iter().map(|(id, _, index)| format!("{}: {index}, ", id.0)).collect();
     format!(
-        "up: true, role: '{role}', commit: {commit}, leader: {leader}, ballots: {{{ballots}}}, match: {{{indexes}}}"
+        "up: true, role: '{role}', commit: {commit}, leader: {leader}, ballots: {{{ballots}}}, \
+         next: {{{next}}}, match: {{{matched}}}"
     )
 }
 

@@ -69,7 +69,7 @@ fn log_of_node_that_stopped_before_the_web_server_started_is_unknown() {
     browser.wait_until(&caption_contains("node_3 stopped."));
     let texts =
         |cells| format!("[...new Set([...document.querySelectorAll('#logs {cells}')].map(at => at.innerText))].join()");
-    assert_eq!(browser.eval(&texts("tbody tr:last-child :is(.at, .voted, .commit)")), "?");
+    assert_eq!(browser.eval(&texts("tbody tr:last-child :is(.at, .voted)")), "?");
     assert_eq!(browser.eval(&texts("tfoot td")), "≥2 of 3");
     let sentence = browser.eval(&entry);
     assert!(

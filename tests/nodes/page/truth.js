@@ -1,7 +1,7 @@
 // Checks what the page says about Raft against the real states of the nodes, and against the rest of the run: see
 // truth.rs. Unlike why.js, it reads the page after every line, and looks only for the five kinds of mistakes in CLAIMS.
 const { Page } = globalThis;
-const { RaftHistory, holders, holds, key } = globalThis.oracle;
+const { RaftHistory, holders, holds, key, wrongCell } = globalThis.oracle;
 
 const leaders = (nodes) => nodes.filter(({ role }) => role === 'leader');
 const lastEntry = (node) => node.log.at(-1) ?? { i: 0, t: 0 };
@@ -179,16 +179,33 @@ function textsAfter(line) {
   return texts;
 }
 
-function checkText(about, commands, name) {
-  const { where, text, line } = about;
-  // A command changes at most one node. Before its last line, the page may show that node's old or new state.
-  const isLastLine = Page.run.tape.lines[line.n + 1]?.step !== line.step;
-  const steps = isLastLine ? [line.step] : [line.step - 1, line.step];
+const endsCommand = (line) => Page.run.tape.lines[line.n + 1]?.step !== line.step;
 
-  function fail(why) {
-    if (failures.has(why)) return;
-    failures.set(why, `${why}\n${where}: ${text}\nat: ${line.raw}\n${name}, command ${line.step} of: ${commands.join('; ')}`);
+function report(why, { where, text, line }, commands, name) {
+  if (failures.has(why)) return;
+  failures.set(why, `${why}\n${where}: ${text}\nat: ${line.raw}\n${name}, command ${line.step} of: ${commands.join('; ')}`);
+}
+
+// Play must show each real value. A replay may show `?` where the lines do not tell.
+function checkTable(line, commands, name) {
+  const { tape, story } = Page.run;
+  const replay = { ...tape.stateAt(line.n + 1), factsOnly: history.hasBug };
+  const nodes = history.nodesAt(line.step);
+
+  const results = {
+    Play: wrongCell(story.scene(replay), nodes, []),
+    replay: wrongCell(replay, nodes, history.hasBug ? ['voted', 'match', 'next'] : ['next']),
+  };
+  for (const [where, text] of Object.entries(results)) {
+    if (text) report(`the table has the real values (${where})`, { where, text, line }, commands, name);
   }
+}
+
+function checkText(about, commands, name) {
+  const { text, line } = about;
+  // A command changes at most one node. Before its last line, the page may show that node's old or new state.
+  const steps = endsCommand(line) ? [line.step] : [line.step - 1, line.step];
+  const fail = (why) => report(why, about, commands, name);
 
   let read = '';
   for (const sentence of text.split(/(?<=\.) /)) {
@@ -206,6 +223,7 @@ globalThis.checkTruth = async ({ story, states }, name) => {
   history = new RaftHistory(states, play.messages, commands[0].includes('bug='));
   for (const line of tape.lines) {
     for (const about of textsAfter(line)) checkText(about, commands, name);
+    if (endsCommand(line)) checkTable(line, commands, name);
   }
   return '';
 };

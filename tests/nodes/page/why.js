@@ -1,7 +1,7 @@
 // Checks the sentences of the page against the real nodes of a story: see why.rs. Each part of a sentence must match a
 // claim below, so the page can say nothing that is not checked.
 const { Page } = globalThis;
-const { RaftHistory } = globalThis.oracle;
+const { RaftHistory, wrongCell } = globalThis.oracle;
 
 // The moment that is checked. `nodes`: their real states, by id. `past`: the same after each earlier command, and now.
 // `cuts`: the cut links, like `1>2`. `messages`: those in flight. `committed`: all entries that a node has committed.
@@ -213,7 +213,8 @@ function followCuts(command) {
   }
 }
 
-// Plays the story on the page. After each command, checks the sentences about the cluster, each node and each entry.
+// Plays the story on the page. After each command, checks the table, and the sentences about the cluster, each node and
+// each entry.
 globalThis.checkStory = async ({ story, states }) => {
   const { tape, view, story: page } = Page.run;
   const commands = story.split('\n');
@@ -233,6 +234,8 @@ globalThis.checkStory = async ({ story, states }) => {
     output = tape.lines.slice(0, view.pos).map(({ raw }) => raw).join('\n');
     const state = page.scene(Page.run.state());
     messages = page.play.messages.filter(({ sent, gone }) => sent <= step && (gone ?? Infinity) > step);
+    const cell = wrongCell(state, all(), []) || wrongCell(Page.run.state(), all(), ['match', 'next']);
+    if (cell) return `${cell}\nafter: ${commands.slice(0, step).join('; ')}`;
     const headline = Page.headline(state, Page.lastEvent(tape, view.pos, state), null);
     const ids = [...all().flatMap(({ log }) => log), ...state.fates];
     const sentences = [headline, ...state.nodes.map((one) => Page.why.ofNode(state, one)), ...ids.map((id) => Page.entries.explain(state, id))];

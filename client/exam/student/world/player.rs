@@ -269,10 +269,18 @@ impl Player for StudentPlayer {
         let verdict = if results.is_invalid { Json::Null } else { verdict_json(violations, &remark) };
 
         let lines = results.trace.iter().map(|(step, line)| (*step, line));
-        // Stories for a student's nodes have no goal.
+        // Stories for a student's nodes have no goal, and the variables of such nodes are unknown.
         let goal = None;
-        let mut response =
-            play::run_json(story, lines, &results.message_log.messages, verdict, goal, results.error.clone());
+        let variables = &[];
+        let mut response = play::run_json(
+            story,
+            lines,
+            &results.message_log.messages,
+            variables,
+            verdict,
+            goal,
+            results.error.clone(),
+        );
 
         if let Json::Object(fields) = &mut response {
             // The web page uses `version` to detect edits to the file. `void` marks an invalid run.
