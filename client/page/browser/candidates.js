@@ -6,19 +6,24 @@
 // term. If `state.student` is set, the nodes run a student's program, and the page cannot see how they count votes.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { cluster, phrases } = Page;
+  const { cluster, messages, phrases } = Page;
   const { currentLeader, findInFlight, majority, replyObstacle, requestObstacle } = cluster;
   const { join, listNodes, listWithReasons } = phrases;
   /**
    * @typedef {import('./types.js').Candidacy} Candidacy
    * @typedef {import('./types.js').Line} Line
+   * @typedef {import('./types.js').Message} Message
    * @typedef {import('./types.js').Node} Node
    * @typedef {import('./types.js').State} State
    */
 
-  // Patterns for the texts of the messages, such as `request-vote-reply term=4 granted=no`.
-  const VOTE = { request: /^request-vote /, reply: /^request-vote-reply / };
-  const PRE_VOTE = { request: /^pre-vote /, reply: /^pre-vote-reply / };
+  /**
+   * @param {string} type such as 'request-vote'
+   * @returns {(message: Message) => boolean}
+   */
+  function hasType(type) {
+    return (message) => messages.typeOf(message) === type;
+  }
 
   /** @param {Node} node */
   function isPreCandidate(node) {
@@ -119,9 +124,9 @@
    * @param {Node} peer
    */
   function whyNoReply(state, candidate, peer) {
-    const patterns = isPreCandidate(candidate) ? PRE_VOTE : VOTE;
-    return replyObstacle(state, candidate, peer, patterns.reply)
-      || requestObstacle(state, candidate, peer, patterns.request);
+    const type = isPreCandidate(candidate) ? 'pre-vote' : 'request-vote';
+    return replyObstacle(state, candidate, peer, hasType(`${type}-reply`))
+      || requestObstacle(state, candidate, peer, hasType(type));
   }
 
   // --- Several candidates
@@ -216,7 +221,7 @@
     // If the messages are known, the voter can still vote only if the request is on its way.
     if (state.messages) {
       const link = { from: state.nodes[candidateId - 1], to: voter };
-      return Boolean(findInFlight(state, link, VOTE.request, term));
+      return Boolean(findInFlight(state, link, hasType('request-vote'), term));
     }
 
     // Otherwise the request may be in flight, and counts unless the voter has left the term. A node that has voted for

@@ -6,12 +6,13 @@
 // a simulation.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, meaning } = Page;
+  const { fold, meaning, messages } = Page;
   const { absence: downOrUnreachable, isBlocked: losesAllMessages, leader: newestLeader, trouble: linkFault } = fold;
   /**
    * @typedef {import('./types.js').Node} Node
    * @typedef {import('./types.js').State} State
    * @typedef {{from: Node, to: Node}} Link one direction of the connection between two nodes
+   * @typedef {(message: import('./types.js').Message) => boolean} MessageTest
    */
 
   // --- Nodes
@@ -119,16 +120,13 @@
    * Returns a message of this term that is in flight on this link, if one is known.
    * @param {State} state
    * @param {Link} link
-   * @param {RegExp} pattern matches the text of the message, which begins like `request-vote term=2`
+   * @param {MessageTest} isWanted
    * @param {number} term
    */
-  function findInFlight(state, { from, to }, pattern, term) {
+  function findInFlight(state, { from, to }, isWanted, term) {
     for (const message of state.messages ?? []) {
       const isOnLink = message.from === from.id && message.to === to.id;
-      if (!isOnLink || !pattern.test(message.text)) continue;
-
-      const [, termField] = message.text.split(' ');
-      if (termField === `term=${term}`) return message;
+      if (isOnLink && messages.termOf(message) === term && isWanted(message)) return message;
     }
     return undefined;
   }
@@ -138,11 +136,11 @@
    * @param {State} state
    * @param {Node} requester
    * @param {Node} peer
-   * @param {RegExp} pattern matches the text of the request
+   * @param {MessageTest} isRequest
    */
-  function requestObstacle(state, requester, peer, pattern) {
+  function requestObstacle(state, requester, peer, isRequest) {
     const link = { from: requester, to: peer };
-    const request = findInFlight(state, link, pattern, requester.term);
+    const request = findInFlight(state, link, isRequest, requester.term);
     if (!request) return peerOrLinkFault(state, peer, link);
 
     // `meaning.message` returns the symbol and the name of a message, such as '?' and 'RequestVote'.
@@ -155,11 +153,11 @@
    * @param {State} state
    * @param {Node} requester
    * @param {Node} peer
-   * @param {RegExp} pattern matches the text of the reply
+   * @param {MessageTest} isReply
    */
-  function replyObstacle(state, requester, peer, pattern) {
+  function replyObstacle(state, requester, peer, isReply) {
     const link = { from: peer, to: requester };
-    if (findInFlight(state, link, pattern, requester.term)) return 'reply in flight';
+    if (findInFlight(state, link, isReply, requester.term)) return 'reply in flight';
     return peerOrLinkFault(state, peer, link);
   }
 

@@ -12,7 +12,7 @@
 // - an entry's text, if no line has shown it. The text is then ''.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { cluster, fold, lineKinds, phrases } = Page;
+  const { cluster, fold, lineKinds, messages, phrases } = Page;
   const { currentLeader, isObserved, majority, replyObstacle, requestObstacle, whyAbsent } = cluster;
   const { cell: entryAt, holds, isCommitted, isKnown: isCommitStatusKnown, isLogKnown, textOf } = fold;
   const { hasClientString } = lineKinds;
@@ -21,16 +21,10 @@
    * @typedef {import('./types.js').Entry} Entry
    * @typedef {import('./types.js').EntryId} EntryId
    * @typedef {import('./types.js').Fate} Fate
+   * @typedef {import('./types.js').Message} Message
    * @typedef {import('./types.js').Node} Node
    * @typedef {import('./types.js').State} State
    */
-
-  // Matches the messages that bring entries to a follower: a non-empty AppendEntries, or InstallSnapshot.
-  //   append-entries term=1 prev=1@1 commit=1 heartbeat=no entries=1 2@1 append "x"
-  const MESSAGE_WITH_ENTRIES = /^append-entries [^"]*entries=[1-9]|^install-snapshot /;
-  // Matches a follower's reply that acknowledges entries.
-  //   append-entries-reply term=1 matched=2 round=3
-  const ACKNOWLEDGEMENT = / matched=/;
 
   /**
    * The first case that applies decides:
@@ -77,7 +71,8 @@
    */
   function explainCommitted(state, entry, holders, fate) {
     const name = nameEntry(entry);
-    const whereabouts = join(`on ${describeCopyCount(state, holders)} nodes.`, describeMissing(state, holders));
+    const count = describeCopyCount(state, holders);
+    const whereabouts = join(`on ${count} nodes.`, describeMissing(state, entry, holders));
 
     // If the term had two leaders, the committed entry may be that of the other leader, with the same index and term.
     const { i: index, t: term } = entry;
@@ -112,7 +107,7 @@
       return join(
         `${name} from term ${entryTerm} is on ${count} nodes.`,
         `node_${leader.id}, the leader of term ${leader.term}, has not committed it.`,
-        isOnMajority ? ifRulesAreShown(state, rule) : describeMissing(state, holders),
+        isOnMajority ? ifRulesAreShown(state, rule) : describeMissing(state, entry, holders),
       );
     }
 
@@ -124,7 +119,7 @@
 
     return join(
       `${describeAsUncommitted(state, entry, holders)}: it is on ${count} nodes, and needs ${majority(state)}.`,
-      describeMissing(state, holders),
+      describeMissing(state, entry, holders),
     );
   }
 
@@ -142,8 +137,10 @@
     if (counted.length >= majority(state)) return '';
 
     const awaited = holders.filter((node) => !counted.includes(node));
+    /** @param {Message} message */
+    const isAcknowledgement = (message) => messages.acknowledgesEntry(message, index);
     /** @param {Node} follower */
-    const reasonOf = (follower) => replyObstacle(state, leader, follower, ACKNOWLEDGEMENT);
+    const reasonOf = (follower) => replyObstacle(state, leader, follower, isAcknowledgement);
     return listWithReasons(awaited, reasonOf);
   }
 
@@ -169,7 +166,9 @@
         describeLaterCopy(state, entry),
       );
     }
-    return join(`${status}, and is on ${describeCopyCount(state, holders)} nodes.`, describeMissing(state, holders));
+
+    const count = describeCopyCount(state, holders);
+    return join(`${status}, and is on ${count} nodes.`, describeMissing(state, entry, holders));
   }
 
   /**
@@ -258,15 +257,16 @@
   /**
    * Says which nodes lack an entry and why, and for which nodes that is unknown. Returns '' if all nodes have it.
    * @param {State} state
+   * @param {Entry} entry
    * @param {Node[]} holders
    */
-  function describeMissing(state, holders) {
+  function describeMissing(state, entry, holders) {
     const sentences = [];
 
     const lacking = state.nodes.filter((node) => !holders.includes(node) && isLogKnown(node));
     if (lacking.length > 0) {
       /** @param {Node} node */
-      const reasonOf = (node) => whyLacking(state, node, holders);
+      const reasonOf = (node) => whyLacking(state, node, entry, holders);
       sentences.push(`Missing on ${listWithReasons(lacking, reasonOf)}.`);
     }
 
@@ -281,27 +281,31 @@
    * that has the entry, and else those from all running holders. Returns '' if there is no single known reason.
    * @param {State} state
    * @param {Node} node
+   * @param {Entry} entry
    * @param {Node[]} holders
    */
-  function whyLacking(state, node, holders) {
+  function whyLacking(state, node, { i: index }, holders) {
     if (!node.up) return whyAbsent(state, node);
 
     const leader = currentLeader(state);
     const senders = holders.includes(leader) ? [leader] : holders.filter((holder) => holder.up);
-    const obstacles = senders.map((sender) => replicationObstacle(state, sender, node));
+    const obstacles = senders.map((sender) => replicationObstacle(state, sender, node, index));
     const isSameForAllSenders = new Set(obstacles).size === 1;
     return isSameForAllSenders ? obstacles[0] : '';
   }
 
   /**
-   * Says why entries have not got from one node to another, such as 'link cut'. Returns '' if no reason is known.
+   * Says why an entry has not got from one node to another, such as 'link cut'. Returns '' if no reason is known.
    * @param {State} state
    * @param {Node} sender
    * @param {Node} receiver
+   * @param {number} index of the entry in the sender's log
    * @returns {string}
    */
-  function replicationObstacle(state, sender, receiver) {
-    return requestObstacle(state, sender, receiver, MESSAGE_WITH_ENTRIES);
+  function replicationObstacle(state, sender, receiver, index) {
+    /** @param {Message} message */
+    const hasEntry = (message) => messages.carriesEntry(message, index);
+    return requestObstacle(state, sender, receiver, hasEntry);
   }
 
   /**

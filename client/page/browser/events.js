@@ -233,16 +233,17 @@
    * @param {State} state
    * @returns {Description}
    */
-  function describeStart({ node: id, term, last: lastEntry, snapshot }, state) {
+  function describeStart(line, state) {
+    const { node: id, term, last: lastEntry, snapshot } = line;
+    if (line === state.nodes[id - 1].wiped) return { summary: `node_${id} started with an empty disk.` };
+
     const hasEntries = Boolean(lastEntry?.i);
     if (!hasEntries) return { summary: term ? `node_${id} restarted.` : `node_${id} started.` };
 
     // After a restart, commitIndex begins at the last index of the snapshot.
-    const { commit: commitIndex } = state.nodes[id - 1];
-    const progress = commitIndex > snapshot.i ? 'learned it again from a leader' : 'must learn it again';
     return {
       summary: `node_${id} restarted with its log.`,
-      details: `commitIndex is volatile: the node ${progress}.`,
+      details: `commitIndex is volatile: the restart reset it to ${snapshot.i}.`,
     };
   }
 

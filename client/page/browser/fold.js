@@ -461,6 +461,12 @@
     return fault?.kind === 'cut' || fault?.words === '100%';
   }
 
+  // The peers that no message of this node can reach, by id, each with the reason.
+  function unreachedPeers(state, node) {
+    const peers = state.nodes.filter((peer) => !peer.up || isBlocked(state, node, peer));
+    return Object.fromEntries(peers.map((peer) => [peer.id, peer.up ? 'link cut' : absence(peer)]));
+  }
+
   // The leader's matchIndex for this node, or null if the lines do not determine it. The leader logs no acknowledgement
   // of entries that its snapshot covers. One change is missed: if a rejection arrives after a later acknowledgement,
   // matchIndex is 0 until the next reply (src/raft/extensions/damaged_follower.rs).
@@ -473,6 +479,6 @@
     return lead.next[id] > lead.snap ? lead.next[id] : null;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, matchIndex, nextIndex, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, matchIndex, nextIndex, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings, unreachedPeers };
   Object.assign(Page, { fold });
 })();

@@ -104,7 +104,7 @@
 
     // `size`: the number of nodes. `view`: see main.js, with `live`: new lines are shown as they come; `focusPos`: the
     // position of `focus`; `broken`: the texts of lines that break a property; `silent`: since when no news comes, or
-    // ''; `waits(line, peer)`: does the message of this line to that node wait for a click?
+    // ''; `request(line, peer)`: see story.js.
     show(size, view) {
       this.view = view;
       this.head(size);
@@ -149,6 +149,8 @@
       this.drawn = new Map();
       let state = fold.clone(tape.stateAt(from < rows.length ? rows[from].a : tape.lines.length));
       this.at = new Map();
+      // For each row that starts an election: the nodes that the candidate could not reach.
+      this.unreached = new Map();
       for (let number = from; number < to; number++) {
         const row = rows[number];
         // Folded lines change no role and no term, so the last ones of a row are enough.
@@ -157,6 +159,8 @@
           fold.apply(state, line);
           this.at.set(line, number);
         }
+        const { kind, node } = tape.lines[row.a];
+        if (kind === 'voteSelf') this.unreached.set(number, fold.unreachedPeers(state, fold.of(state, node)));
         // A row that looks as it did in the last frame is used again.
         const key = this.look(number, row, state);
         const known = before.get(row);
@@ -357,18 +361,21 @@
       this.paths.push([name, `M${x1 + ux * 5},${y1 + uy * 5} L${tip[0]},${tip[1]} M${tip[0]},${tip[1]} ${wing(1)} M${tip[0]},${tip[1]} ${wing(-1)}`]);
     }
 
-    // Short arrows for messages that have not arrived, as far as the lines tell. Those that are lost get a cross.
+    // Short arrows for requests that have had no effect. They get a cross if the message is gone, or could not arrive.
+    // A candidate always sends its requests, but only a message shows that a leader has sent an entry.
     stubs(line, number, rails, y) {
       // A message of a student's node may still wait for a click.
       const asks = (line.kind === 'voteSelf' && !this.tape.head.held) || (line.kind === 'append' && line.role === 'LEADER');
       if (!asks) return;
       for (let peer = 1; peer <= this.lanes; peer++) {
         if (peer === line.node || line.hit & (1 << peer)) continue;
+        const request = this.view.request(line, peer);
+        if (!request && !this.unreached.get(number)?.[peer]) continue;
         const sign = Math.sign(rails[peer] - rails[line.node]);
         const [x, top] = [rails[line.node] + sign * 5, y(number) + 2];
         const [x2, y2] = [x + sign * 22, top + 7 + 2 * Math.abs(peer - line.node)];
         const stub = `M${x},${top} L${x2},${y2}`;
-        this.paths.push(this.view.waits(line, peer) ? ['arrow waiting', stub] : ['arrow stub', `${stub} M${x2 - 3},${y2 - 3} l6,6 m0,-6 l-6,6`]);
+        this.paths.push(request === 'in flight' ? ['arrow waiting', stub] : ['arrow stub', `${stub} M${x2 - 3},${y2 - 3} l6,6 m0,-6 l-6,6`]);
       }
     }
   }

@@ -93,11 +93,11 @@
   const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
 
   const LONG = {
-    start: () => ['The process starts, and must read currentTerm, votedFor and the log from disk. commitIndex is volatile, so the node must learn it again.', '§5.1, Figure 2 (persistent state)'],
+    start: () => ['The process starts, and must read currentTerm, votedFor and the log from disk. commitIndex is volatile.', '§5.1, Figure 2 (persistent state)'],
     state: (line) => ({
       FOLLOWER: [`${name(line.node)} becomes a follower: ${reason(line)}.`, line.section],
       'PRE-CAND': ['Its election timeout has expired. Before it increments its term, it asks whether the others would vote for it (pre-vote). This is meant to keep a node that is cut off from incrementing its term again and again.', 'thesis §9.6'],
-      CANDIDATE: ['It increments currentTerm, votes for itself, and sends RequestVote to all other nodes.', '§5.2'],
+      CANDIDATE: ['A new candidate must increment currentTerm, vote for itself, and send RequestVote to all other nodes.', '§5.2'],
       LEADER: ['The candidate becomes the leader. It may do so only with the votes of a majority. Any two majorities overlap, and a node may vote only once per term, so no term may have two leaders.', '§5.2'],
     })[line.role],
     term: (line) => (hasTimer(line)
@@ -119,7 +119,7 @@
     append: (line) => (line.source
       ? ['The follower appends the entry. It may do so only if its log has the leader\'s preceding entry. So two logs with an entry of the same index and term must be identical up to it.', '§5.3']
       : line.client
-        ? ['The leader appends the client\'s string to its log, and sends it to the followers in AppendEntries.', '§5.3']
+        ? ['The leader appends the client\'s command to its log.', '§5.3']
         : line.disks
           ? ['The leader records the ids of the nodes\' disks. A node that returns with another disk has lost its votes.', '']
           : ['A new leader appends a no-op, an entry without a command. Committing it also commits all earlier entries.', '§5.4.2, §8']),
@@ -213,11 +213,11 @@
     [/^\w*(heartbeat|append)\w*\((''|None)?\)$/i, '♥', 'heartbeat'], [/^\w*(heartbeat|append)\w*\(/i, '+', 'AppendEntries'],
     [/^pre-vote term/, '?', 'PreVote'], [/^request-vote term/, '?', 'RequestVote'],
     [/^\S*reply.*granted=yes/, '✓', 'vote granted'], [/^\S*reply.*granted=no/, '✗', 'vote denied'], [/^[^"]*entries=[1-9]/, '+', 'AppendEntries'],
-    [/heartbeat=yes/, '♥', 'heartbeat'], [/entries=0/, '→', 'commitIndex'], [/matched=/, '✓', 'acknowledgement'], [/rejected=/, '✗', 'the previous entry does not match'],
+    [/heartbeat=yes/, '♥', 'heartbeat'], [/entries=0/, '→', 'AppendEntries without entries'], [/matched=/, '✓', 'acknowledgement'], [/rejected=/, '✗', 'the previous entry does not match'],
     [/^install-snapshot term/, '+', 'InstallSnapshot'], [/^install-snapshot-reply/, '✓', 'snapshot chunk received'], [/^term-is-over/, '✗', 'stale term'],
   ];
   // The signs of messages. `true`: a student's nodes do not have it.
-  const SIGNS = [['?', 'RequestVote'], ['+', 'AppendEntries'], ['♥', 'heartbeat'], ['→', 'commitIndex', true], ['✓ ✗', 'replies']];
+  const SIGNS = [['?', 'RequestVote'], ['+', 'AppendEntries'], ['♥', 'heartbeat'], ['→', 'no entries', true], ['✓ ✗', 'replies']];
   const message = (text) => (MESSAGES.find(([form]) => form.test(text)) || [null, '•', text]).slice(1);
 
   // The sign of a message, by the kind of line that its arrival causes.

@@ -191,7 +191,7 @@
       case 'state': return describeRoleChange(line);
       case 'term': return describeTermChange(line);
       case 'askedAgain': return 'retried the pre-vote';
-      case 'voteSelf': return `started an election in term ${term}, voted for itself, and sent RequestVote`;
+      case 'voteSelf': return `started an election in term ${term}, and voted for itself`;
       case 'granted': return line.pre ? `would vote for ${peer}` : `voted for ${peer}`;
       case 'denied': return describeDenial(line);
       case 'received': return describeVoteCount(line);
@@ -252,7 +252,7 @@
 
     const { i: index, w: text } = lastEntryOf(line);
     const entry = text === 'no-op' ? 'a no-op' : nameLastEntry(line);
-    return `appended ${entry} at index ${index}, and sent AppendEntries`;
+    return `appended ${entry} at index ${index}`;
   }
 
   /** @param {Line} line */

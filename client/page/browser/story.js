@@ -1,7 +1,8 @@
 // The open story. Until the reader has answered a question, the page shows no lines after it.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { Play, Tools, Words, meaning, runTime, showMenu } = Page;
+  const { Play, Tools, Words, meaning, messages, runTime, showMenu } = Page;
+  const { carriesEntry, termOf, typeOf } = messages;
   // While Run is on, this many milliseconds pass at a time. Each time the whole story is played again, so Run pauses
   // by itself after ten minutes.
   const [TICK, MAX_TICKS] = [500, 1200];
@@ -67,10 +68,14 @@
       requestAnimationFrame(() => flight?.cancel());
     }
 
-    // Is a message that this line has sent to `peer` under way at the moment that is shown?
-    waits(line, peer) {
-      const messages = this.play.underWay(Math.max(this.step(), line.step));
-      return messages.some(({ from, to, sent }) => from === line.node && to === peer && sent === line.step);
+    // What has become of the request to `peer` for this line's election or entry, at the moment that is shown:
+    // 'in flight', 'gone', or '' if there was no such message.
+    request(line, peer) {
+      const step = Math.max(this.step(), line.step);
+      const fits = (one) => termOf(one) === line.term && (line.kind === 'append' ? carriesEntry(one, line.last.i) : typeOf(one) === 'request-vote');
+      const sent = this.play.messages.filter((one) => one.from === line.node && one.to === peer && one.sent <= step && fits(one));
+      if (!sent.length) return '';
+      return sent.some(({ gone }) => gone === null || gone > step) ? 'in flight' : 'gone';
     }
 
     // The number of the last line of the story whose effects the page shows. At the line of a command itself, the

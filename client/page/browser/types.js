@@ -88,6 +88,7 @@
  * @property {number} commit its commitIndex
  * @property {boolean} hasCommit a line has shown that commitIndex
  * @property {Record<number, number>} match by follower: the last acknowledged index that its lines show
+ * @property {Line | null} wiped the line in which it started with an empty disk, in a cluster that had entries
  * @property {string} missing a committed entry that it has lost, such as `2@1`; or ''
  *
  * @property {number} pausedUntil the time at which its pause ends

@@ -174,7 +174,7 @@
     if (strandedEntry) return strandedEntry;
 
     const fact = `node_${node.id} lacks the leader's entry ${lastIndex}`;
-    const obstacle = entries.replicationObstacle(state, leader, node);
+    const obstacle = entries.replicationObstacle(state, leader, node, lastIndex);
     return obstacle ? `${fact} (${obstacle}).` : `${fact}.`;
   }
 
@@ -195,7 +195,7 @@
   }
 
   /**
-   * Says that the follower has a committed entry, but has not learned of the commit.
+   * Says that the follower has a committed entry, but does not know of the commit. It may have known before a restart.
    * @param {State} state
    * @param {Node} node
    */
@@ -204,7 +204,7 @@
     const nextEntry = entryAt(node, nextIndex);
     if (!node.hasCommit || !nextEntry || !isCommitted(state, nextIndex, nextEntry.t)) return '';
 
-    const cause = `the node has not learned from a leader that entry ${nextIndex} is committed`;
+    const cause = `since its start, the node has not learned that entry ${nextIndex} is committed`;
     return `node_${node.id}'s commitIndex is ${node.commit}: ${cause}.`;
   }
 

@@ -13,6 +13,7 @@ function addTo(map, name, member) {
 class RaftHistory {
   constructor(states, messages, hasBug) {
     this.states = states;
+    this.messages = messages;
     this.hasBug = hasBug;
     this.majority = Math.floor(states[0].length / 2) + 1;
     // For each entry, `committedAt`: the step from which it is committed by §5.3. `knownAt`: the step from which a
@@ -51,6 +52,7 @@ class RaftHistory {
   statesFrom(step) { return this.states.slice(step - 1); }
   votersOf(term, id) { return this.votes.get(`${term} ${id}`) ?? new Set(); }
   winnersOf(term) { return this.winners.get(Number(term)) ?? new Set(); }
+  inFlightAt(step) { return this.messages.filter(({ sent, gone }) => sent <= step && (gone ?? Infinity) > step); }
 
   isCommitted(entry, step) {
     if (entry.knownAt <= step) return true;

@@ -156,7 +156,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
         (
             format!("{elect_node_1}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
-            "the node learned it again from a leader. node_1 is the leader of term 1.",
+            "the restart reset it to 0. node_1 is the leader of term 1.",
             &["node_3 restarted", "received the entries that it lacked, up to index 3"],
         ),
         (

@@ -18,6 +18,9 @@ pub const STORY_TEXT: &str = "document.querySelector('#story').innerText";
 
 const MENU_TEXT: &str = "document.querySelector('#menu').innerText";
 
+const IN_FLIGHT_AND_LOST_ARROWS: &str =
+    "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
+
 /// Starts `client play`, and opens its page with the URL fragment `fragment`.
 pub fn open_story(browser: &Browser, fragment: &str) -> ClientProcess {
     let (client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
@@ -80,9 +83,7 @@ fn clicks_deliver_messages_and_back_button_undoes_them() {
     click(&browser, "Time out node_1");
     browser.wait_until(&message_symbols_are("??"));
     assert_eq!(browser.eval("document.querySelector('#menu').checkVisibility()"), "false");
-    let in_flight_and_lost_arrow_counts =
-        "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
-    assert_eq!(browser.eval(in_flight_and_lost_arrow_counts), "0,0");
+    assert_eq!(browser.eval(IN_FLIGHT_AND_LOST_ARROWS), "0,0");
     click(&browser, "node_1 to node_2");
     browser.wait_until(&message_symbols_are("?✓"));
     assert_eq!(browser.eval("location.hash"), "#story.lab.3..timer.1..deliver.1-to-2");
@@ -90,7 +91,7 @@ fn clicks_deliver_messages_and_back_button_undoes_them() {
     browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
     click(&browser, "Append");
     browser.wait_until(&message_symbols_are("++"));
-    assert_eq!(browser.eval(in_flight_and_lost_arrow_counts), "2,0", "messages in flight must not be drawn as lost");
+    assert_eq!(browser.eval(IN_FLIGHT_AND_LOST_ARROWS), "2,0", "messages in flight must not be drawn as lost");
     assert!(browser.eval("location.hash").ends_with("..deliver..append.1._22SET.5_22"));
     // Select the first commit, and copy a link to it. The link must omit the commands after that commit.
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit'))");
@@ -519,4 +520,17 @@ fn user_can_switch_between_live_run_and_story() {
     click(&browser, "Back to the live run");
     browser.wait_until(&format!("{} && Page.fold.leader(Page.run.tape.head)", mode_is("live")));
     assert_no_page_errors(&browser);
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn entry_that_was_not_sent_gets_no_arrow() {
+    let browser = Browser::start();
+    // The leader sends no further entry until its no-op is acknowledged. One RequestVote is still in flight too.
+    let election = "#story.lab.3.pre-vote_3Doff..timer.1..deliver.1-to-2..deliver.2-to-1";
+    let _client = open_story(&browser, &format!("{election}..append.1.x"));
+    assert_eq!(browser.eval(IN_FLIGHT_AND_LOST_ARROWS), "3,0");
+
+    click(&browser, "Drop all");
+    browser.wait_until(&format!("{IN_FLIGHT_AND_LOST_ARROWS} === '0,3'"));
 }

@@ -104,7 +104,9 @@ fn nodes_with_empty_directories_are_a_new_cluster() {
     // One lost disk does not make a new cluster.
     wipe(&mut cluster, 2);
     cluster.start_node(2);
-    browser.wait_until(&format!("{} && {}", caption_contains("node_2 started."), shown_committed_on("old last", 2)));
+    browser.wait_until(&caption_contains("node_2 started with an empty disk."));
+    browser.wait_until(&shown_committed_on("old last", 2));
+    assert_eq!(browser.eval("document.querySelector('#logs tbody tr:nth-child(2) .match').textContent"), "?");
 
     (1..=3).for_each(|node| wipe(&mut cluster, node));
     browser.wait_until(&caption_contains("No node is up."));

@@ -136,8 +136,10 @@ fn page_renders_correctly_with_incomplete_data() {
     for (lines, node_count) in [
         ("{ at: 1, node: 1, term: 1, role: 'FOLLOWER', kind: 'beatHeard', peer: 2, raw: '1' }", "2"),
         (
-            "{ at: 2, node: 2, term: 2, role: 'CANDIDATE', kind: 'voteSelf', votes: 1, size: 3, raw: '2' },
-             { at: 3, node: 3, term: 2, role: 'FOLLOWER', kind: 'granted', pre: false, peer: 2, raw: '3' }",
+            "{ at: 2, node: 2, term: 2, role: 'CANDIDATE', kind: 'voteSelf', votes: 1, size: 3, raw: '2',
+               shows: [['request', 0, 0]] },
+             { at: 3, node: 3, term: 2, role: 'FOLLOWER', kind: 'granted', pre: false, peer: 2, raw: '3',
+               needs: [['request', 0, 0]] }",
             "3",
         ),
     ] {

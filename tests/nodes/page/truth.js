@@ -1,5 +1,5 @@
 // Checks what the page says about Raft against the real states of the nodes, and against the rest of the run: see
-// truth.rs. Unlike why.js, it reads the page after every line, and looks only for the five kinds of mistakes in CLAIMS.
+// truth.rs. Unlike why.js, it reads the page after every line, and checks only the table, and the kinds in CLAIMS.
 const { Page } = globalThis;
 const { RaftHistory, holders, holds, key, wrongCell } = globalThis.oracle;
 
@@ -35,8 +35,33 @@ function hasKeptVote({ nodes }, id) {
   return vote > 0 || !history.states.some((state) => state[id - 1].term === term && state[id - 1].vote > 0);
 }
 
+// Returns the ids that have this reason, in a list like `node_1 and node_2 (down), node_3 (link cut)`.
+function idsWith(reason, list) {
+  const groups = [...list.matchAll(/([^()]*)\((.*?)\)/g)];
+  return groups.filter(([, , own]) => own === reason).flatMap(([, names]) => idsIn(names));
+}
+
+// An AppendEntries lists each of its entries, like `2@1 append "x"`.
+const carries = ({ text }, { i, t }) => text.startsWith('append-entries ') && text.includes(` ${i}@${t} `);
+const isOnItsWay = (entry, to, step) => history.inFlightAt(step).some((one) => one.to === to && carries(one, entry));
+const sentBy = (line) => history.messages.filter(({ from, sent }) => from === line.node && sent === line.step);
+
+function isInFlight(step, from, to, fits) {
+  return history.inFlightAt(step).some((one) => one.from === from && one.to === to && fits(one.text));
+}
+
+function areVoteMessagesInFlight({ candidate, nodes, step }, list) {
+  const { role, term } = nodes[candidate - 1];
+  const [type, name] = role === 'candidate' ? ['request-vote', 'RequestVote'] : ['pre-vote', 'PreVote'];
+  const isRequest = (text) => text.startsWith(`${type} term=${term} `);
+  const isReply = (text) => text.startsWith(`${type}-reply term=${term} `);
+  return idsWith(`${name} in flight`, list).every((id) => isInFlight(step, candidate, id, isRequest))
+    && idsWith('reply in flight', list).every((id) => isInFlight(step, id, candidate, isReply));
+}
+
 // --- The claims. Each has a pattern, and says when a sentence with this pattern is true. It gets the moment and the
-// groups of the pattern. A moment has the `line` and its `step`, the real `nodes`, and the `entry` that the text names.
+// groups of the pattern. A moment has the `line` and its `step`, the real `nodes`, and the `entry` and the `candidate`
+// that the text names.
 
 const CLAIMS = {
   'committed is not "on a majority"': [
@@ -94,13 +119,32 @@ const CLAIMS = {
     [/[Ss]plit vote in term (\d+)/, isSplitVote],
     [/In term (\d+), .* split the vote/, isSplitVote],
   ],
+
+  'a message shows what was sent or learned': [
+    [/Missing on (.* in flight.*)/, ({ entry, step }, list) => idsWith('AppendEntries in flight', list).every((id) => isOnItsWay(entry, id, step))],
+    [/node_(\d) lacks the leader's entry (\d+) \(AppendEntries in flight/, ({ nodes, step }, id, index) => leaders(nodes).map(lastEntry)
+      .some((entry) => entry.i === Number(index) && isOnItsWay(entry, Number(id), step))],
+    [/node_(\d) has not committed it: it has no acknowledgement from (.*)/, ({ entry, step }, leader, list) => {
+      const acknowledges = (text) => text.includes(` term=${entry.t} `) && /matched=(\d+)/.exec(text)?.[1] >= entry.i;
+      return idsWith('reply in flight', list).every((id) => isInFlight(step, id, Number(leader), acknowledges));
+    }],
+    [/No reply has arrived from (.* in flight.*)/, areVoteMessagesInFlight],
+    [/sen(?:t|ds) (?:AppendEntries|it to)/, ({ line }) => sentBy(line).some((one) => carries(one, line.last))],
+    [/sen(?:t|ds) RequestVote/, ({ line }) => sentBy(line).some(({ text }) => text.startsWith('request-vote '))],
+    [/node_(\d)'s commitIndex .*: (since its start, )?the node has not learned .*entry (\d+)/, ({ step }, id, since, index) => {
+      const states = history.states.slice(since ? step - 1 : 0, step);
+      return !states.some((nodes) => nodes[id - 1].commit >= index);
+    }],
+    [/\d learned that .* committed/, ({ line, nodes }) => nodes[line.node - 1].commit >= line.last.i],
+  ],
 };
-const [, , RULE, PREDICTION, SPLIT] = Object.keys(CLAIMS);
+const [, , RULE, PREDICTION, SPLIT, MESSAGE] = Object.keys(CLAIMS);
 
 // A sentence with these words must match a claim of this kind, so that a new wording does not go unchecked.
 const KEYWORDS = {
   [PREDICTION]: /(?<!whether .*)\b(will|can(?! reach)|cannot|never|next step|so each timeout|stays in term)\b/,
   [SPLIT]: /\bsplit (the )?vote\b/i,
+  [MESSAGE]: /in flight|\bsen(t|ds) (?!a heartbeat|a request|its string)|\blearn(ed)? (?!of term)/,
 };
 
 // How many sentences each kind has checked. For rules, only those count that are about a broken rule.
@@ -143,7 +187,7 @@ function entriesOf(text, about) {
   if (about.entry) return [history.entry(about.entry)];
 
   const all = [...history.entries.values()];
-  const named = /^.*[Ee]ntry (?<i>\d+) \((?<w>.*?)\)/.exec(text) ?? /committed (?<w>".*?") at index (?<i>\d+)/.exec(text);
+  const named = /^.*[Ee]ntry (?<i>\d+) \((?<w>".*?"|no-op)\)/.exec(text) ?? /committed (?<w>".*?") at index (?<i>\d+)/.exec(text);
   if (named) return all.filter(({ i, w }) => i === Number(named.groups.i) && w === named.groups.w);
 
   const { last } = about.event?.line ?? about.line;
@@ -210,7 +254,10 @@ function checkText(about, commands, name) {
   let read = '';
   for (const sentence of text.split(/(?<=\.) /)) {
     read += sentence;
-    const moments = () => entriesOf(read, about).flatMap((entry) => steps.map((step) => ({ line, node: about.node, entry, step, nodes: history.nodesAt(step) })));
+    const moments = () => {
+      const candidate = Number(/node_(\d) is a (?:pre-)?candidate/.exec(read)?.[1]);
+      return entriesOf(read, about).flatMap((entry) => steps.map((step) => ({ line, node: about.node, candidate, entry, step, nodes: history.nodesAt(step) })));
+    };
     checkSentence(sentence, moments, fail);
   }
 }
