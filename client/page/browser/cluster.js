@@ -96,7 +96,7 @@
   }
 
   /**
-   * Returns true if the node has links, and all of them are cut.
+   * Returns true if the node has links, and each of them is cut in at least one direction.
    * @param {State} state
    * @param {Node} node
    */

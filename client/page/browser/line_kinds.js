@@ -38,6 +38,14 @@
   }
 
   /**
+   * Returns true if the line makes a link lose all messages.
+   * @param {Line} line
+   */
+  function cutsLink({ does: faultType, by: amount }) {
+    return faultType === 'cut' || (faultType === 'loss' && amount === '100%');
+  }
+
+  /**
    * Returns true if the node becomes the leader in this line.
    * @param {Line} line
    */
@@ -82,7 +90,8 @@
   }
 
   const lineKinds = {
-    citesActiveLeader, hasClientString, isElected, isNetworkFault, isPause, isRejection, lastEntryOf, stoppedNodeId,
+    citesActiveLeader, cutsLink, hasClientString, isElected, isNetworkFault, isPause, isRejection, lastEntryOf,
+    stoppedNodeId,
   };
   Object.assign(Page, { lineKinds });
 })();

@@ -106,7 +106,7 @@
    * @param {State} state
    */
   function describeNetwork(state) {
-    const cutOffNodes = state.nodes.filter((node) => isCutOff(state, node));
+    const cutOffNodes = state.nodes.filter((node) => isCutOffBothWays(state, node));
     if (cutOffNodes.length === state.nodes.length) return 'All links are cut.';
 
     const links = allLinks(state);
@@ -115,12 +115,22 @@
     if (cutOffNodes.length > 0 && otherCutLinks.length === 0) {
       return `${listNodes(cutOffNodes)} ${isOrAre(cutOffNodes)} cut off from the others.`;
     }
-    if (cutLinks.length === 1) return describeCutLink(state, cutLinks[0]);
-    if (cutLinks.length > 1) return `${cutLinks.length} links are cut.`;
+    if (cutLinks.length > 0) return describeCutLinks(state, cutLinks);
 
     const hasFaultyLink = links.some(({ a, b }) => linkFault(state, a.id, b.id) || linkFault(state, b.id, a.id));
     if (hasFaultyLink) return 'A link delays, holds or drops messages.';
     return state.nodes.every((node) => node.up) ? 'All links work.' : 'All links between running nodes work.';
+  }
+
+  /**
+   * Returns true if the node can neither send nor receive, because of cut links. A stopped node sends nothing.
+   * @param {State} state
+   * @param {Node} node
+   */
+  function isCutOffBothWays(state, node) {
+    /** @type {(from: Node, to: Node) => boolean} */
+    const canSend = (from, to) => from !== to && from.up && !losesAllMessages(state, from, to);
+    return isCutOff(state, node) && !state.nodes.some((peer) => canSend(node, peer) || canSend(peer, node));
   }
 
   /**
@@ -139,15 +149,23 @@
   }
 
   /**
+   * Names the links if that takes few words, and otherwise counts them.
    * @param {State} state
-   * @param {Link} link is cut in at least one direction
+   * @param {Link[]} links are cut in at least one direction
    */
-  function describeCutLink(state, { a, b }) {
-    const isCutFromA = losesAllMessages(state, a, b);
-    const isCutFromB = losesAllMessages(state, b, a);
-    if (isCutFromA && isCutFromB) return `The link between node_${a.id} and node_${b.id} is cut.`;
-    if (isCutFromA) return `The link from node_${a.id} to node_${b.id} is cut.`;
-    return `The link from node_${b.id} to node_${a.id} is cut.`;
+  function describeCutLinks(state, links) {
+    const { nodes } = state;
+    const senders = nodes.filter((from) => nodes.some((to) => losesAllMessages(state, from, to)));
+    const receivers = nodes.filter((to) => nodes.some((from) => losesAllMessages(state, from, to)));
+
+    const isOneWay = senders.every((from) => receivers.every((to) => losesAllMessages(state, from, to)));
+    if (isOneWay) {
+      const noun = links.length > 1 ? 'links' : 'link';
+      return `The ${noun} from ${listNodes(senders)} to ${listNodes(receivers)} ${isOrAre(links)} cut.`;
+    }
+
+    if (links.length === 1) return `The link between ${listNodes(senders)} is cut.`;
+    return `${links.length} links are cut in at least one direction.`;
   }
 
   /**
@@ -296,6 +314,6 @@
     return isAccepted ? `accepted ${shorten(string)}` : `rejected ${shorten(string)}`;
   }
 
-  const sentences = { actionOf, describeCrash, describeLine };
+  const sentences = { actionOf, describeCrash, describeLine, describeNetwork };
   Object.assign(Page, { sentences });
 })();

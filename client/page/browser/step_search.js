@@ -3,8 +3,8 @@
 // `at` is its time.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { lineKinds, sentences, stateBefore } = Page;
-  const { isNetworkFault, isPause, stoppedNodeId } = lineKinds;
+  const { lineKinds, sentences, stateAfter, stateBefore } = Page;
+  const { cutsLink, isNetworkFault, isPause, stoppedNodeId } = lineKinds;
   /**
    * @typedef {import('./types.js').Finding} Finding a line, or `{line, words}` for a line with its own sentence
    * @typedef {import('./types.js').Line} Line
@@ -39,28 +39,42 @@
    * @returns {Finding[]}
    */
   function lastDisturbances(tape, lines) {
-    const networkFaults = lastOfEachBurst(lines.filter(isNetworkFault));
+    const bursts = burstsByLastLine(lines.filter(isNetworkFault));
     const disturbances = lines.filter(
-      (line) => line.kind === 'start' || stoppedNodeId(line) || isPause(line) || networkFaults.has(line),
+      (line) => line.kind === 'start' || stoppedNodeId(line) || isPause(line) || bursts.has(line),
     );
 
-    const recentLines = disturbances.slice(-MAX_DISTURBANCE_LINES);
-    const findings = recentLines.map((line) => (stoppedNodeId(line) ? crashStep(tape, line) : line));
+    const findings = [];
+    for (const line of disturbances.slice(-MAX_DISTURBANCE_LINES)) {
+      if (stoppedNodeId(line)) {
+        findings.push(crashStep(tape, line));
+      } else if (bursts.get(line)?.some(cutsLink)) {
+        // The cut matters most, even if the last line is about another fault.
+        findings.push({ line, words: sentences.describeNetwork(stateAfter(tape, line)) });
+      } else {
+        findings.push(line);
+      }
+    }
     return findings.filter(Boolean).slice(-MAX_DISTURBANCES);
   }
 
   /**
-   * Returns the lines that no other one follows within `TOGETHER_MS`. So a partition, which has a fault line for each
-   * node, becomes a single step.
+   * Groups the lines that follow each other within `TOGETHER_MS`. So a partition, which has a fault line for each node,
+   * becomes a single step.
    * @param {Line[]} lines
+   * @returns {Map<Line, Line[]>}
    */
-  function lastOfEachBurst(lines) {
-    const lastLines = new Set();
+  function burstsByLastLine(lines) {
+    const bursts = new Map();
+    let start = 0;
     for (const [index, line] of lines.entries()) {
       const next = lines[index + 1];
-      if (!next || next.at - line.at > TOGETHER_MS) lastLines.add(line);
+      if (next && next.at - line.at <= TOGETHER_MS) continue;
+
+      bursts.set(line, lines.slice(start, index + 1));
+      start = index + 1;
     }
-    return lastLines;
+    return bursts;
   }
 
   /**

@@ -216,9 +216,10 @@
    * @param {Surroundings} surroundings
    * @returns {Finding[]}
    */
-  function faultSteps({ tape, line }) {
+  function faultSteps({ tape, line, before }) {
+    const fault = lastDisturbances(tape, [...before.slice(-MAX_PARTITION_LINES), line]).at(-1);
     const status = why.status(stateAfter(tape, line));
-    return status ? [line, { line, words: status }] : [line];
+    return status ? [fault, { line, words: status }] : [fault];
   }
 
   Object.assign(Page, { stepsOf });

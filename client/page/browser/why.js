@@ -174,7 +174,7 @@
     const needed = majority(state);
     const isPartitioned = upNodes(state).every((node) => reachableFrom(state, node).length < needed);
     if (isPartitioned) {
-      return because(stepDown, `No node can reach a majority of ${needed} nodes, because links are cut.`);
+      return because(stepDown, 'No node can exchange messages with a majority, because links are cut.');
     }
 
     const contenders = newestCandidates(state);

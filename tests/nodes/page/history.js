@@ -9,12 +9,26 @@ function addTo(map, name, member) {
   map.get(name).add(member);
 }
 
+// Returns the cut links, like `1>2`, after each command.
+function followCuts(commands, ids) {
+  const ends = (end) => (end === '*' ? ids : [Number(end)]);
+  const cuts = new Set();
+  return commands.map((command) => {
+    if (command === 'heal') cuts.clear();
+    for (const [, from, to] of command.startsWith('cut') ? command.matchAll(/(\S)->(\S)/g) : []) {
+      for (const a of ends(from)) for (const b of ends(to)) if (a !== b) cuts.add(`${a}>${b}`);
+    }
+    return new Set(cuts);
+  });
+}
+
 // A whole run. A step is the number of a command, from 1.
 class RaftHistory {
-  constructor(states, messages, hasBug) {
+  constructor(states, messages, commands) {
     this.states = states;
     this.messages = messages;
-    this.hasBug = hasBug;
+    this.cuts = followCuts(commands, states[0].map(({ id }) => id));
+    this.hasBug = commands[0].includes('bug=');
     this.majority = Math.floor(states[0].length / 2) + 1;
     // For each entry, `committedAt`: the step from which it is committed by §5.3. `knownAt`: the step from which a
     // node's commitIndex covers it. `knownInTerm`: that node's term. `storedBy`: who stored it during its own term.
@@ -49,6 +63,7 @@ class RaftHistory {
 
   entry(id) { return this.entries.get(key(id)); }
   nodesAt(step) { return this.states[Math.max(1, step) - 1]; }
+  cutsAt(step) { return this.cuts[Math.max(1, step) - 1]; }
   statesFrom(step) { return this.states.slice(step - 1); }
   votersOf(term, id) { return this.votes.get(`${term} ${id}`) ?? new Set(); }
   winnersOf(term) { return this.winners.get(Number(term)) ?? new Set(); }

@@ -120,7 +120,13 @@ fn forced_split_vote_and_next_election_stay_the_last_event() {
     assert!(output.status.success(), "{output:?}");
     browser.wait_until("Page.run.state().nodes.every(node => node.term > 2 && !node.timerOff)");
     browser.wait_until(&caption_contains("node_2 and node_3 had split the vote."));
-    let steps = ["Before: node_1 is the leader", " in term 2", "A split vote", "became the leader"];
+    let steps = [
+        "Before: node_1 is the leader",
+        "The links from node_2 and node_3 to node_1 are cut.",
+        " in term 2",
+        "A split vote",
+        "became the leader",
+    ];
     assert_contains_in_order(&walkthrough_captions(&browser), &steps);
 }
 
@@ -151,7 +157,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
         (
             format!("{elect_node_1}partition 1 | 2 | 3\nrun 30s"),
-            "node_1 stepped down: no majority had replied for 6.0 s. No node can reach a majority",
+            "node_1 stepped down: no majority had replied for 6.0 s. No node can exchange messages with a majority",
             &["Before: node_1 is the leader of term 1.", "All links are cut."],
         ),
         (

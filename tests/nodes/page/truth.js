@@ -59,6 +59,23 @@ function areVoteMessagesInFlight({ candidate, nodes, step }, list) {
     && idsWith('reply in flight', list).every((id) => isInFlight(step, id, candidate, isReply));
 }
 
+const isCut = ({ step }, from, to) => history.cutsAt(step).has(`${from}>${to}`);
+const areAllCut = (moment, senders, receivers) => senders.every((from) => receivers.every((to) => from === to || isCut(moment, from, to)));
+const running = ({ nodes }) => nodes.filter(({ up }) => up).map(({ id }) => id);
+
+function isCutOff(moment, id) {
+  return areAllCut(moment, running(moment), [id]) && (!moment.nodes[id - 1].up || areAllCut(moment, [id], running(moment)));
+}
+
+// The pairs of nodes with a cut link from a running node.
+function countCutLinks(moment) {
+  const links = [...history.cutsAt(moment.step)].map((link) => link.split('>').map(Number));
+  return new Set(links.filter(([from]) => running(moment).includes(from)).map((link) => link.sort().join())).size;
+}
+
+// A command changes the links at once, but logs one line for each node. Until the last one, the page knows only a part.
+const afterCommand = (isTrue) => (moment, ...groups) => !endsCommand(moment.line) || isTrue(moment, ...groups);
+
 // --- The claims. Each has a pattern, and says when a sentence with this pattern is true. It gets the moment and the
 // groups of the pattern. A moment has the `line` and its `step`, the real `nodes`, and the `entry` and the `candidate`
 // that the text names.
@@ -137,14 +154,29 @@ const CLAIMS = {
     }],
     [/\d learned that .* committed/, ({ line, nodes }) => nodes[line.node - 1].commit >= line.last.i],
   ],
+
+  'a link has two directions': [
+    [/(.*) (?:is|are) cut off from the others/, (moment, list) => idsIn(list).every((id) => isCutOff(moment, id))],
+    [/All links are cut/, (moment) => moment.nodes.every(({ id }) => isCutOff(moment, id))],
+    [/All links (?:between running nodes )?work/, afterCommand((moment) => countCutLinks(moment) === 0)],
+    [/The link between (.*) is cut/, (moment, list) => areAllCut(moment, idsIn(list), idsIn(list))],
+    [/The links? from (.*) to (.*) cut/, (moment, from, to) => areAllCut(moment, idsIn(from), idsIn(to))],
+    [/(\d+) links are cut in at least one direction/, afterCommand((moment, count) => countCutLinks(moment) === Number(count))],
+    [/(.*) no heartbeats from node_(\d) \(links? cut/, (moment, list, id) => areAllCut(moment, [Number(id)], idsIn(list))],
+    [/o node can exchange messages with a majority/, (moment) => running(moment).every((a) => {
+      const partners = running(moment).filter((b) => !isCut(moment, a, b) && !isCut(moment, b, a));
+      return partners.length < history.majority;
+    })],
+  ],
 };
-const [, , RULE, PREDICTION, SPLIT, MESSAGE] = Object.keys(CLAIMS);
+const [, , RULE, PREDICTION, SPLIT, MESSAGE, LINK] = Object.keys(CLAIMS);
 
 // A sentence with these words must match a claim of this kind, so that a new wording does not go unchecked.
 const KEYWORDS = {
-  [PREDICTION]: /(?<!whether .*)\b(will|can(?! reach)|cannot|never|next step|so each timeout|stays in term)\b/,
+  [PREDICTION]: /(?<!whether .*)\b(will|can(?! exchange)|cannot|never|next step|so each timeout|stays in term)\b/,
   [SPLIT]: /\bsplit (the )?vote\b/i,
   [MESSAGE]: /in flight|\bsen(t|ds) (?!a heartbeat|a request|its string)|\blearn(ed)? (?!of term)/,
+  [LINK]: /(?<!that )\b(is|are) cut\b/,
 };
 
 // How many sentences each kind has checked. For rules, only those count that are about a broken rule.
@@ -267,7 +299,7 @@ globalThis.checkTruth = async ({ story, states }, name) => {
   const commands = story.split('\n');
   if (!await play.next(() => play.change(commands, true))) return 'the story does not play';
 
-  history = new RaftHistory(states, play.messages, commands[0].includes('bug='));
+  history = new RaftHistory(states, play.messages, commands);
   for (const line of tape.lines) {
     for (const about of textsAfter(line)) checkText(about, commands, name);
     if (endsCommand(line)) checkTable(line, commands, name);

@@ -14,6 +14,12 @@ const STORY_COUNT: u64 = 36;
 const COMMANDS_PER_STORY: usize = 120;
 const BUG_COUNT: u64 = 7;
 
+/// Situations that random commands rarely reach.
+const FIXED_STORIES: &[&str] = &[
+    "lab 3 pre-vote=off; timer 1; deliver; cut 3->1 3->2; append 1 \"x\"; deliver; cut 1->3 2->3",
+    "lab 3; cut 1->2 2->3 3->1; timer 1; deliver; cut *->*",
+];
+
 /// Returns the first command of a story. Every second story has a bug, and each bug occurs with both cluster sizes.
 fn lab_command(seed: u64) -> String {
     let size = if seed % 4 < 2 { 3 } else { 5 };
@@ -94,8 +100,13 @@ fn story_of_returning_entry(ending: &str) -> RecordedStory {
         timer 3; deliver 3->4; deliver 3->5; deliver 4->3; deliver 5->3; deliver 3->1.1; deliver 3->1.1; drop 3->*; \
         deliver 1->2";
 
+    fixed_story(&format!("{commands}; {ending}"))
+}
+
+/// The commands are separated by `; `.
+fn fixed_story(commands: &str) -> RecordedStory {
     let mut story = RecordedStory::default();
-    for command in commands.split("; ").chain(ending.split("; ")) {
+    for command in commands.split("; ") {
         if command == "deliver" {
             deliver_all(&mut story);
         } else {
@@ -118,6 +129,9 @@ fn explanations_of_raft_are_true() {
     };
     check(story_of_returning_entry("crash 3; crash 1; timer 2; deliver; timer 2; deliver"), "the committed copy");
     check(story_of_returning_entry("timer 3; deliver"), "the overwritten copy");
+    for commands in FIXED_STORIES {
+        check(fixed_story(commands), "a fixed story");
+    }
     for seed in 0..env::var("WHY_SEEDS").map_or(STORY_COUNT, |count| count.parse().unwrap()) {
         check(random_story(seed), &format!("seed {seed}"));
     }

@@ -80,7 +80,7 @@ const CLAIMS = [
   [`${N} has (\\d) (pre-)?votes? and needs (\\d)\\.?`, (name, count, pre, needs) => (candidate = node(name)).role === `${pre || ''}candidate` && votes(candidate) === +count && +needs === majority()],
   ['While there is no leader, each election timeout starts a new term\\.', () => !nodes.preVote],
   ['Without a majority, it must not start an election or increment its term\\.', () => candidate.role === 'pre-candidate'],
-  ['No node can reach a majority of (\\d) nodes, because links are cut\\.', (count) => +count === majority() && up().every((one) => reach(one).length < count)],
+  ['No node can exchange messages with a majority, because links are cut\\.', () => up().every((one) => reach(one).length < majority())],
   [`${N} is the leader of term (\\d+), but has no majority without ${LIST}\\.`, (name, term, list) => leads(node(name), term) && reach(node(name)).length < majority()
     && explains(list, all().filter((one) => !reach(node(name)).includes(one)), [node(name)], 'both')],
 
@@ -165,8 +165,9 @@ const CLAIMS = [
   [`${N} did not store (".*?"): \\1 was not the leader, and (?:redirected the client to ${N}|knew of no leader)\\.`, (name, w) => all().every(({ log }) => log.every((one) => one.w !== w))],
   ['All links (between running nodes )?work\\.', (running) => (running ? cutLinks(up()) : cuts.size) === 0],
   [`${LIST} (?:is|are) cut off from the others\\.`, (list) => named(list).every((one) => !one.up || reach(one).length === 1)],
-  [`The link (between|from) ${N} (?:and|to) ${N} is cut\\.`, (way, a, b) => isCut(node(a), node(b)) && (!node(b).up || isCut(node(b), node(a)) === (way === 'between'))],
-  ['(\\d+) links are cut\\.', (count) => cutLinks(up()) <= count && count <= cutLinks(all())],
+  [`The link between ${N} and ${N} is cut\\.`, (a, b) => isCut(node(a), node(b)) && isCut(node(b), node(a))],
+  [`The links? from ${LIST} to ${LIST} (?:is|are) cut\\.`, (from, to) => named(from).every((a) => named(to).every((b) => isCut(a, b) && !(b.up && isCut(b, a))))],
+  ['(\\d+) links are cut in at least one direction\\.', (count) => cutLinks(up()) <= count && count <= cutLinks(all())],
 ].map(([pattern, isTrue]) => ({ form: new RegExp(`^${pattern} ?`), isTrue, isUsed: false }));
 
 function narrow(fits) {
@@ -200,17 +201,9 @@ function falsePart(sentence) {
 function missingPart(sentence) {
   if (sentence.includes(' stopped.') && up().length && all().some((one) => !one.up && !named(sentence).includes(one))) return 'it does not name each stopped node';
   if (up().length < majority()) return /Only \d of|No node is up/.test(sentence) ? '' : 'it does not say that a majority is down';
-  if (!leader()) return /no leader|candidate|denied|reach a majority|later term/.test(sentence) ? '' : 'it does not say why there is no leader';
+  if (!leader()) return /no leader|candidate|denied|with a majority|later term/.test(sentence) ? '' : 'it does not say why there is no leader';
   const waits = leader().log.some((one) => !committed.has(key(one)));
   return !waits || /not committed/.test(sentence) ? '' : 'it does not name the waiting entry';
-}
-
-function followCuts(command) {
-  if (command === 'heal') cuts.clear();
-  const ends = (end) => (end === '*' ? all().map(({ id }) => id) : [+end]);
-  for (const [, from, to] of command.startsWith('cut') ? command.matchAll(/(\S)->(\S)/g) : []) {
-    for (const a of ends(from)) for (const b of ends(to)) if (a !== b) cuts.add(`${a}>${b}`);
-  }
 }
 
 // Plays the story on the page. After each command, checks the table, and the sentences about the cluster, each node and
@@ -223,17 +216,17 @@ globalThis.checkStory = async ({ story, states }) => {
   for (const line of tape.lines) if (line.kind === 'term') line.timerLeft = 1000;
   const unnamed = tape.lines.map((line) => Page.meaning.long(line).means).find((words) => /^It\b.*node_\d/.test(words));
   if (unnamed) return `"It" could be either node: ${unnamed}`;
-  history = new RaftHistory(states, page.play.messages, false);
-  [past, cuts, committed] = [[], new Set(), new Set()];
+  history = new RaftHistory(states, page.play.messages, commands);
+  [past, committed] = [[], new Set()];
   for (let step = 1; step <= commands.length; step++) {
     nodes = Object.assign([null, ...states[step - 1]], { preVote: commands[0].endsWith('on') });
     past.push(nodes);
-    followCuts(commands[step - 1]);
+    cuts = history.cutsAt(step);
     for (const one of up()) one.log.filter(({ i }) => i <= one.commit).forEach((own) => committed.add(key(own)));
     view.pos = tape.lines.findLastIndex((line) => line.step === step) + 1;
     output = tape.lines.slice(0, view.pos).map(({ raw }) => raw).join('\n');
     const state = page.scene(Page.run.state());
-    messages = page.play.messages.filter(({ sent, gone }) => sent <= step && (gone ?? Infinity) > step);
+    messages = history.inFlightAt(step);
     const cell = wrongCell(state, all(), []) || wrongCell(Page.run.state(), all(), ['match', 'next']);
     if (cell) return `${cell}\nafter: ${commands.slice(0, step).join('; ')}`;
     const headline = Page.headline(state, Page.lastEvent(tape, view.pos, state), null);

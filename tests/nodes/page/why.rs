@@ -34,7 +34,7 @@ const OPENINGS: [&str; 16] = [
     "lab 5 pre-vote=off\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver 1->2\ndrop 1->*\ncrash 1\ntimer 3\ndeliver",
     // A client retries its append with the next leader.
     "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->* *->1\nappend 1 \"x\"\ntimer 2\ndeliver\nappend 2 \"x\"\ndeliver",
-    "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->2\nrun 12s",
+    "lab 3 pre-vote=on\ntimer 1\ndeliver\ncut 1->2\nrun 12s\nheal\nrun 3s\ncut 2->3 3->2",
     "lab 3 pre-vote=on\ntimer 1\ndeliver 1->2\ndeliver 2->1\ncrash 2 3",
     "lab 5 pre-vote=on\ntimer 1\ndeliver\ncut *->4 4->* *->5 5->*\nrun 12s",
 ];
