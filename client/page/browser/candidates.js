@@ -7,8 +7,8 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { cluster, messages, phrases } = Page;
-  const { currentLeader, findInFlight, majority, replyObstacle, requestObstacle } = cluster;
-  const { join, listNodes, listWithReasons } = phrases;
+  const { currentLeader, findInFlight, isObserved, majority, replyObstacle, requestObstacle } = cluster;
+  const { hasOrHave, join, listNodes, listWithReasons } = phrases;
   /**
    * @typedef {import('./types.js').Candidacy} Candidacy
    * @typedef {import('./types.js').Line} Line
@@ -125,8 +125,14 @@
    */
   function whyNoReply(state, candidate, peer) {
     const type = isPreCandidate(candidate) ? 'pre-vote' : 'request-vote';
-    return replyObstacle(state, candidate, peer, hasType(`${type}-reply`))
-      || requestObstacle(state, candidate, peer, hasType(type));
+    const request = requestObstacle(state, candidate, peer, hasType(type));
+    const isReply = hasType(`${type}-reply`);
+
+    // What keeps the request from the peer comes first, unless a vote or a reply shows that one has arrived.
+    const hasVoted = !isPreCandidate(candidate) && peer.term === candidate.term && peer.votedFor === candidate.id;
+    const hasReplied = hasVoted || findInFlight(state, { from: peer, to: candidate }, isReply, candidate.term);
+    if (request && !hasReplied) return request;
+    return replyObstacle(state, candidate, peer, isReply);
   }
 
   // --- Several candidates
@@ -163,11 +169,42 @@
     const { term } = rivals[0];
 
     const standings = `${listVoteCounts(rivals)}, and a candidate needs ${majority(state)}`;
-    if (!isSplitVote(state, term)) return `Several candidates in term ${term}: ${standings}.`;
-    return join(
-      `Split vote in term ${term}: ${standings}.`,
-      'A node may vote only once per term. Random election timeouts make split votes rare.',
-    );
+    const nonVoters = describeNonVoters(state, term);
+    if (!isSplitVote(state, term)) return join(`Several candidates in term ${term}: ${standings}.`, nonVoters);
+    return join(`Split vote in term ${term}: ${standings}.`, 'A node may vote only once per term.', nonVoters);
+  }
+
+  /**
+   * Names the nodes that have answered no request of this term, with the reason if it is known; or returns ''.
+   * @param {State} state
+   * @param {number} term
+   */
+  function describeNonVoters(state, term) {
+    const candidacies = state.candidacies.filter((candidacy) => candidacy.term === term);
+    if (candidacies.length === 0) return '';
+
+    /** @param {Node} node */
+    const reasonOf = ({ id }) => {
+      const reasons = candidacies.map((candidacy) => candidacy.unreached[id] ?? '');
+      return new Set(reasons).size === 1 ? reasons[0] : '';
+    };
+
+    const participantIds = candidacies.flatMap(({ id, granted, denied }) => [id, ...granted, ...denied]);
+    const nonVoters = state.nodes.filter((node) => !participantIds.includes(node.id));
+    const sentences = [];
+
+    const unreached = nonVoters.filter(reasonOf);
+    if (unreached.length > 0) {
+      const theyHave = unreached.length > 1 ? 'they have' : 'it has';
+      sentences.push(`No RequestVote could reach ${listWithReasons(unreached, reasonOf)}, so ${theyHave} not voted.`);
+    }
+
+    // Without a reason, the only evidence is that no line shows a vote. That counts only if no lines are missing.
+    const others = nonVoters.filter((node) => !reasonOf(node) && isObserved(node));
+    if (others.length > 0 && !state.gaps && !state.student) {
+      sentences.push(`${listNodes(others)} ${hasOrHave(others)} not voted.`);
+    }
+    return join(...sentences);
   }
 
   /**
@@ -185,7 +222,8 @@
   }
 
   /**
-   * Returns true if a majority has voted in this term, and yet no candidate can get a majority any more.
+   * Returns true if a majority has voted in this term, a request was denied because the vote was taken, and no
+   * candidate can get a majority any more.
    * @param {State} state
    * @param {number} term
    */
@@ -195,6 +233,7 @@
 
     const candidacies = state.candidacies.filter((candidacy) => candidacy.term === term);
     if (candidacies.some((candidacy) => candidacy.won)) return false;
+    if (!candidacies.some((candidacy) => candidacy.contested)) return false;
 
     const voterIds = new Set(candidacies.flatMap(({ granted: supporterIds }) => supporterIds));
     if (voterIds.size < majority(state)) return false;
@@ -214,9 +253,9 @@
    * @param {Set<number>} voterIds the nodes that have voted for any candidate in this term
    */
   function mayVoteFor(state, voter, candidacy, voterIds) {
-    const { id: candidateId, term, granted: supporterIds, lost: deniedOrUnreachedIds } = candidacy;
+    const { id: candidateId, term, granted: supporterIds, denied: denierIds, unreached } = candidacy;
     if (supporterIds.includes(voter.id)) return true;
-    if (deniedOrUnreachedIds.includes(voter.id)) return false;
+    if (denierIds.includes(voter.id) || unreached[voter.id]) return false;
 
     // If the messages are known, the voter can still vote only if the request is on its way.
     if (state.messages) {
@@ -230,8 +269,8 @@
   }
 
   const candidates = {
-    currentDenials, describeCandidate, describeContest, formatVotes, hasOpenContest, isCampaigning, isPreCandidate,
-    isSplitVote, newestCandidates,
+    currentDenials, describeCandidate, describeContest, describeNonVoters, formatVotes, hasOpenContest,
+    isCampaigning, isPreCandidate, isSplitVote, newestCandidates,
   };
   Object.assign(Page, { candidates });
 })();

@@ -221,12 +221,12 @@
   }
 
   // Keeps the last candidacies, which tell a split vote from other elections. Each has the candidate's `id` and `term`,
-  // and whether it has `won`. `granted`: the nodes that voted for it. `lost`: those that denied its request, or could
-  // not receive it.
+  // and whether it has `won`. `granted`: the nodes that voted for it. `denied`: those that denied its request.
+  // `contested`: one of them did so because it had already voted. `unreached`: the `unreachedPeers` at its beginning.
   function noteElection(state, node, line) {
-    const note = (id, term, { granted = [], lost = [], won = false }) => {
-      const old = state.candidacies.find((one) => one.id === id && one.term === term) || { granted: [], lost: [], won };
-      const merged = { id, term, granted: [...new Set([...old.granted, ...granted])], lost: [...new Set([...old.lost, ...lost])], won: old.won || won };
+    const note = (id, term, { granted = [], denied = [], ...facts }) => {
+      const old = state.candidacies.find((one) => one.id === id && one.term === term) || { id, term, granted: [], denied: [], unreached: {}, contested: false, won: false };
+      const merged = { ...old, ...facts, granted: [...new Set([...old.granted, ...granted])], denied: [...new Set([...old.denied, ...denied])] };
       state.candidacies = [...state.candidacies.filter((one) => one !== old), merged].slice(-MAX_CANDIDACIES);
     };
     if (line.pre) return;
@@ -234,13 +234,14 @@
     if (line.kind === 'start' && state.student) {
       // A student's node forgets its term and its vote, so the same term can have another election.
       state.candidacies = [];
-    } else if (line.kind === 'voteSelf') {
-      const absent = state.nodes.filter((peer) => !peer.up || isBlocked(state, node, peer));
-      note(node.id, line.term, { granted: [node.id], lost: absent.map(({ id }) => id) });
+    } else if (line.kind === 'voteSelf' || (line.kind === 'state' && line.role === 'CANDIDATE')) {
+      note(node.id, line.term, { granted: [node.id], unreached: unreachedPeers(state, node) });
     } else if (line.kind === 'granted' || line.kind === 'denied') {
       // A student's voter shows the term of its last vote, not that of the request.
       const term = state.student ? of(state, line.peer).term : requestedTerm(line);
-      note(line.peer, term, line.kind === 'granted' ? { granted: [node.id] } : { lost: [node.id] });
+      note(line.peer, term, line.kind === 'granted' ? { granted: [node.id] } : { denied: [node.id] });
+      // A student's voter gives no reason.
+      if (line.kind === 'denied' && (state.student || line.reason?.type === 'voted')) note(line.peer, term, { contested: true });
     } else if (line.kind === 'received') {
       note(node.id, line.term, { granted: [line.peer] });
     } else if (line.kind === 'state' && line.role === 'LEADER') {
@@ -479,6 +480,6 @@
     return lead.next[id] > lead.snap ? lead.next[id] : null;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, matchIndex, nextIndex, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings, unreachedPeers };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, matchIndex, nextIndex, requestedTerm, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings, unreachedPeers };
   Object.assign(Page, { fold });
 })();

@@ -38,21 +38,22 @@
   }
 
   /**
-   * Returns a list such as `node_1 and node_3 (down), node_2 (link cut), node_4 (up)`. A node without a reason is
-   * labelled "up". If no node has a reason, the list has no labels.
+   * Returns a list such as `node_1 and node_3 (down), node_2 (link cut), node_4`. The nodes without a reason come last,
+   * so that no reason seems to apply to them.
    * @param {Node[]} nodes
    * @param {(node: Node) => string} reasonOf returns '' if no reason is known
    */
   function listWithReasons(nodes, reasonOf) {
     const reasons = nodes.map(reasonOf);
-    if (!reasons.some(Boolean)) return listNodes(nodes);
 
-    const labels = reasons.map((reason) => reason || 'up');
     const groups = [];
-    for (const label of new Set(labels)) {
-      const members = nodes.filter((_, index) => labels[index] === label);
-      groups.push(`${listNodes(members)} (${label})`);
+    for (const reason of new Set(reasons.filter(Boolean))) {
+      const members = nodes.filter((_, index) => reasons[index] === reason);
+      groups.push(`${listNodes(members)} (${reason})`);
     }
+
+    const others = nodes.filter((_, index) => !reasons[index]);
+    if (others.length > 0) groups.push(listNodes(others));
     return groups.join(', ');
   }
 
@@ -62,6 +63,11 @@
    */
   function isOrAre(subjects) {
     return subjects.length > 1 ? 'are' : 'is';
+  }
+
+  /** @param {unknown[]} subjects */
+  function hasOrHave(subjects) {
+    return subjects.length > 1 ? 'have' : 'has';
   }
 
   /**
@@ -88,6 +94,6 @@
     return state.factsOnly ? '' : sentence;
   }
 
-  const phrases = { ifRulesAreShown, isOrAre, join, listIds, listNodes, listWithReasons, shorten };
+  const phrases = { hasOrHave, ifRulesAreShown, isOrAre, join, listIds, listNodes, listWithReasons, shorten };
   Object.assign(Page, { phrases });
 })();

@@ -1,5 +1,5 @@
-// Says in a short sentence what one log line did, such as "node_2 voted for node_1." These sentences appear at the top
-// of the page. why.js explains the resulting state.
+// Says in a short sentence what one log line did, such as "node_2 voted for node_1 in term 1." These sentences appear
+// at the top of the page. why.js explains the resulting state.
 //
 // Every parsed line has a `kind`, and the `node`, `term` and `role` of the node that logged it. `peer` is the other
 // node that the line is about. The remaining fields depend on the kind: see client/page/event_kinds.rs.
@@ -23,7 +23,7 @@
    * 1. a client's request, or the answer to it: "A client asked node_1 to append "x"."
    * 2. a fault of the network: "The link from node_1 to node_2 is cut."
    * 3. a crash: "node_3 stopped."
-   * 4. an action of a node: "node_2 voted for node_1."
+   * 4. an action of a node: "node_2 voted for node_1 in term 1."
    * Returns '' if there is no sentence for the line, as for a command of a simulation.
    * @param {Line} line
    * @param {State} state after the line
@@ -210,7 +210,7 @@
       case 'term': return describeTermChange(line);
       case 'askedAgain': return 'retried the pre-vote';
       case 'voteSelf': return `started an election in term ${term}, and voted for itself`;
-      case 'granted': return line.pre ? `would vote for ${peer}` : `voted for ${peer}`;
+      case 'granted': return describeVote(line);
       case 'denied': return describeDenial(line);
       case 'received': return describeVoteCount(line);
       case 'refused': return `received a denial from ${peer}`;
@@ -247,6 +247,14 @@
     const action = `moved to term ${line.term}`;
     if (!reportsTimeLeft(line)) return action;
     return `${action}, ${formatTimeLeft(line)} before its own election timeout`;
+  }
+
+  /** @param {Line} line */
+  function describeVote({ pre: isPreVote, peer, term, call: studentCall }) {
+    if (isPreVote) return `would vote for node_${peer}`;
+
+    // The line of a student's node has the highest term so far, which may not be that of the request.
+    return studentCall ? `voted for node_${peer}` : `voted for node_${peer} in term ${term}`;
   }
 
   /** @param {Line} line */

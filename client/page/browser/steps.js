@@ -77,7 +77,7 @@
 
   /**
    * Gives each draft its sentence, and drops those that have none. Nodes that do the same one after the other share a
-   * step: "node_2 and node_3 voted for node_1."
+   * step: "node_2 and node_3 voted for node_1 in term 1."
    * @param {Tape} tape
    * @param {Draft[]} drafts
    * @returns {Step[]}

@@ -10,8 +10,11 @@
 //   beatSent, beatHeard   a leader sends a heartbeat; a follower receives it
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { candidates, entrySteps, lineKinds, meaning, phrases, rivalsOf, stateAfter, stateBefore, stepSearch } = Page;
+  const {
+    candidates, entrySteps, fold, lineKinds, meaning, phrases, rivalsOf, stateAfter, stateBefore, stepSearch,
+  } = Page;
   const { isLeaderAppend, replicationLines } = entrySteps;
+  const { requestedTerm } = fold;
   const { isElected } = lineKinds;
   const { hasTimer: reportsTimeLeft } = meaning;
   const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances } = stepSearch;
@@ -45,7 +48,7 @@
     // When a voter enters the term, it logs how much time its own election timer had left.
     const timerReports = lines.filter((line) => reportsTimeLeft(line) && line.term === elected.term);
     const winnerLines = lines.filter((line) => line.node === elected.node);
-    const decidingVote = winnerLines.filter((line) => line.kind === 'received' && !line.pre).at(-1);
+    const decidingVote = winnerLines.filter((line) => line.kind === 'received' && line.term === elected.term).at(-1);
 
     return [
       ...outdatedRivalLines(surroundings),
@@ -53,7 +56,7 @@
       ...failedElection,
       ...preVoteLines(lines, winnerLines),
       ...timerReports,
-      ...voteLines(lines, elected.term),
+      ...voteLines(tape, lines, elected.term),
       decidingVote,
       elected,
       ...firstEntryLines(surroundings),
@@ -87,7 +90,7 @@
 
     const preVotes = lines
       .filter((line) => line.kind === 'granted' && line.pre && line.peer === request.node)
-      .filter((line) => request.n < line.n && line.n < electionStart.n);
+      .filter((line) => line.term === request.term && request.n < line.n && line.n < electionStart.n);
     return [request, ...preVotes];
   }
 
@@ -145,11 +148,13 @@
    * @returns {Finding[]}
    */
   function failedElectionSteps(tape, lines, term) {
-    const votes = voteLines(lines, term);
+    const votes = voteLines(tape, lines, term);
 
-    // The candidates of one term deny each other their votes. One denial is enough to show why.
-    const firstDenial = votes.find((line) => line.kind === 'denied');
-    const shownVotes = votes.filter((line) => line.kind !== 'denied' || line === firstDenial);
+    // The candidates of one term deny each other their votes. One denial for each reason is enough.
+    const denials = votes.filter((line) => line.kind === 'denied');
+    /** @param {Line} denial */
+    const isFirstWithReason = (denial) => denial === denials.find((line) => line.reason?.type === denial.reason?.type);
+    const shownVotes = votes.filter((line) => line.kind !== 'denied' || isFirstWithReason(line));
 
     const finalState = stateAfter(tape, lines[lines.length - 1]);
     const outcome = describeFailure(finalState, term, votes);
@@ -160,23 +165,20 @@
   }
 
   /**
-   * Says that no candidate has won this term. Returns '' if one has.
+   * Says that no candidate has won this term, and which nodes have not voted. Returns '' if one has won.
    * @param {State} state
    * @param {number} term
    * @param {Line[]} votes the `voteLines` of the term
    */
   function describeFailure(state, term, votes) {
-    if (candidates.isSplitVote(state, term)) {
-      const cause = 'a node may vote only once per term, and too few votes remain for any candidate to get a majority';
-      return `A split vote in term ${term}: ${cause}.`;
-    }
-
     const hasWinner = state.candidacies.some((candidacy) => candidacy.term === term && candidacy.won);
     if (hasWinner) return '';
 
     const candidateIds = votes.filter((line) => line.kind === 'voteSelf').map((line) => line.node);
-    const verb = candidateIds.length > 1 ? 'have' : 'has';
-    return `${phrases.listIds(candidateIds)} ${verb} not won term ${term}.`;
+    const result = candidates.isSplitVote(state, term)
+      ? `A split vote in term ${term}: no candidate has a majority.`
+      : `${phrases.listIds(candidateIds)} ${phrases.hasOrHave(candidateIds)} not won term ${term}.`;
+    return phrases.join(result, candidates.describeNonVoters(state, term));
   }
 
   // --- A denied pre-vote
@@ -199,21 +201,23 @@
 
   /**
    * Returns the lines in which nodes start an election in this term, and then those that grant or deny them a vote.
+   * @param {Tape} tape
    * @param {Line[]} lines
    * @param {number} term
    */
-  function voteLines(lines, term) {
+  function voteLines(tape, lines, term) {
     const electionStarts = lines.filter((line) => line.kind === 'voteSelf' && line.term === term);
     if (electionStarts.length === 0) return [];
 
-    // A voter that runs a student's program shows the term of its last vote, not that of the request. So this takes the
-    // votes up to the start of a later election, whatever their terms are.
+    // A voter that runs a student's program shows the term of its last vote, not that of the request. So its votes
+    // count up to the start of a later election, whatever their terms are.
+    const { student: isStudent } = tape.head;
     const votes = [];
     for (const line of skipPast(lines, electionStarts[0])) {
-      if (line.kind === 'voteSelf' && line.term > term) break;
+      if (isStudent && line.kind === 'voteSelf' && line.term > term) break;
 
-      const isVote = line.kind === 'granted' || line.kind === 'denied';
-      if (isVote && !line.pre) votes.push(line);
+      const isVote = (line.kind === 'granted' || line.kind === 'denied') && !line.pre;
+      if (isVote && (isStudent || requestedTerm(line) === term)) votes.push(line);
     }
     return [...electionStarts, ...votes.slice(0, MAX_VOTES)];
   }

@@ -47,6 +47,7 @@
  * @property {number} copies how many replicas the leader has counted
  * @property {EntryId} snapshot the last entry of the node's snapshot
  * @property {string} id the entry that a reply to a client confirms, such as `2@1`
+ * @property {string} call a call or a return value of a student's node
  * @property {boolean} yes a student's node has accepted a string
  *
  * @property {string} does the type of a fault, such as 'cut' or 'crash'
@@ -106,7 +107,9 @@
  * @property {number} id the candidate
  * @property {number} term
  * @property {number[]} granted the nodes that voted for it
- * @property {number[]} lost the nodes that denied its request, or could not receive it
+ * @property {number[]} denied the nodes that denied its request
+ * @property {boolean} contested one of them did so because it had already voted
+ * @property {Record<number, string>} unreached by node: why the request could not reach it, such as 'link cut'
  * @property {boolean} won
  */
 
@@ -137,6 +140,7 @@
  * @property {number} at the time of the last line
  * @property {number} top the highest term
  * @property {boolean} student the nodes run a student's program. Their lines show only calls, and no internal state.
+ * @property {boolean} gaps some lines are missing
  * @property {Candidacy[]} candidacies the most recent ones
  * @property {Record<number, number>} committed by term: the highest index that any node has committed
  * @property {Fate[]} fates the most recent ones

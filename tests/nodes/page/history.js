@@ -27,6 +27,7 @@ class RaftHistory {
   constructor(states, messages, commands) {
     this.states = states;
     this.messages = messages;
+    this.commands = commands;
     this.cuts = followCuts(commands, states[0].map(({ id }) => id));
     this.hasBug = commands[0].includes('bug=');
     this.majority = Math.floor(states[0].length / 2) + 1;

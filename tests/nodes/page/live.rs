@@ -61,7 +61,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
             &format!("The leader, node_{old_leader}, stopped."),
             &format!("node_{new_leader} timed out"),
             " before its own election timeout.",
-            &format!("node_{voter} voted for node_{new_leader}."),
+            &format!("node_{voter} voted for node_{new_leader} in term "),
             "2 of 3 votes: a majority",
             &format!("node_{new_leader} became the leader"),
             "committed the no-op",
@@ -125,6 +125,7 @@ fn forced_split_vote_and_next_election_stay_the_last_event() {
         "The links from node_2 and node_3 to node_1 are cut.",
         " in term 2",
         "A split vote",
+        "No RequestVote could reach node_1 (link cut), so it has not voted.",
         "became the leader",
     ];
     assert_contains_in_order(&walkthrough_captions(&browser), &steps);
@@ -176,6 +177,11 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
             &["node_2 timed out", "node_3 denied node_2's pre-vote request: node_3's log", "node_3 timed out"],
         ),
         (format!("{cause_split_vote}heal\nrun 3s"), "Split vote in term 2", &split_vote_steps),
+        (
+            "lab 3 pre-vote=off\ntimer 1\ntimer 2\ntimer 2\ndeliver 1->3\ndeliver 3->1".to_string(),
+            "node_1 is the leader of term 1.",
+            &["node_3 voted for node_1 in term 1.", "node_1 became the leader"],
+        ),
         (cause_split_vote.to_string(), "Split vote in term 2: node_2 and node_3", &split_vote_steps),
         (
             format!("{cause_split_vote}timer 3\ndeliver"),

@@ -11,7 +11,26 @@ const idsIn = (text) => [...text.matchAll(/node_(\d)/g)].map(([, id]) => Number(
 // The run that is checked: see history.js.
 let history;
 
+// Returns the RequestVotes of this term that have been delivered to this node.
+function requestsReceived(id, term, step = Infinity) {
+  return history.messages.filter(({ to, text, gone }) => to === id && text.startsWith(`request-vote term=${term} `)
+    && gone && gone <= step && history.commands[gone - 1].startsWith('deliver'));
+}
+
+// Were these nodes not asked, and did each reason in the list apply whenever a candidate of the term began?
+function areUnasked({ term, step }, list) {
+  const beginnings = history.states[0]
+    .map(({ id }) => ({ id, step: 1 + history.states.findIndex((nodes) => nodes[id - 1].term === term && nodes[id - 1].vote === id) }))
+    .filter((beginning) => beginning.step > 0 && beginning.step <= step);
+  return idsIn(list).every((id) => requestsReceived(id, term, step).length === 0)
+    && idsWith('link cut', list).every((id) => beginnings.every((beginning) => isCut(beginning, beginning.id, id)))
+    && idsWith('down', list).every((id) => beginnings.every((beginning) => !history.nodesAt(beginning.step)[id - 1].up));
+}
+
 function isSplitVote({ nodes }, term) {
+  const wasAskedInVain = ({ id }) => requestsReceived(id, term).some(({ from }) => !history.votersOf(term, from).has(id));
+  if (!nodes.some(wasAskedInVain)) return false;
+
   const tallies = nodes.map(({ id }) => history.votersOf(term, id).size);
   const total = tallies.reduce((sum, tally) => sum + tally);
   return total >= history.majority && tallies.every((tally) => tally < history.majority);
@@ -77,8 +96,8 @@ function countCutLinks(moment) {
 const afterCommand = (isTrue) => (moment, ...groups) => !endsCommand(moment.line) || isTrue(moment, ...groups);
 
 // --- The claims. Each has a pattern, and says when a sentence with this pattern is true. It gets the moment and the
-// groups of the pattern. A moment has the `line` and its `step`, the real `nodes`, and the `entry` and the `candidate`
-// that the text names.
+// groups of the pattern. A moment has the `line` and its `step`, the real `nodes`, and the `entry`, `candidate` and
+// `term` that the text names.
 
 const CLAIMS = {
   'committed is not "on a majority"': [
@@ -135,6 +154,9 @@ const CLAIMS = {
   'two candidates are not yet a split vote': [
     [/[Ss]plit vote in term (\d+)/, isSplitVote],
     [/In term (\d+), .* split the vote/, isSplitVote],
+    [/No RequestVote could reach (.*), so/, areUnasked],
+    [/(.*) ha(?:s|ve) not voted/, ({ term, step, line }, list) => history.states.slice(0, line.role === 'CANDIDATE' ? line.step : step).flat()
+      .every((node) => !idsIn(list).includes(node.id) || node.term !== term || !node.vote)],
   ],
 
   'a message shows what was sent or learned': [
@@ -168,8 +190,15 @@ const CLAIMS = {
       return partners.length < history.majority;
     })],
   ],
+
+  'a vote belongs to one term': [
+    [/((?:node_\d(?:, | and )?)+) (?:had already )?vote[sd] for (node_\d|itself) in term (\d+)/, (_, list, name, term) => idsIn(list)
+      .every((id) => history.votersOf(term, idsIn(name)[0] ?? id).has(id))],
+    // The slow replay of an open election shows no vote of another term.
+    [/\d voted for node_\d in term (\d+)/, ({ event }, term) => event?.kind !== 'candidates' || event.line.term === Number(term)],
+  ],
 };
-const [, , RULE, PREDICTION, SPLIT, MESSAGE, LINK] = Object.keys(CLAIMS);
+const [, , RULE, PREDICTION, SPLIT, MESSAGE, LINK, VOTE] = Object.keys(CLAIMS);
 
 // A sentence with these words must match a claim of this kind, so that a new wording does not go unchecked.
 const KEYWORDS = {
@@ -177,6 +206,7 @@ const KEYWORDS = {
   [SPLIT]: /\bsplit (the )?vote\b/i,
   [MESSAGE]: /in flight|\bsen(t|ds) (?!a heartbeat|a request|its string)|\blearn(ed)? (?!of term)/,
   [LINK]: /(?<!that )\b(is|are) cut\b/,
+  [VOTE]: /\bvote[sd] for node|votes remain/,
 };
 
 // How many sentences each kind has checked. For rules, only those count that are about a broken rule.
@@ -288,7 +318,8 @@ function checkText(about, commands, name) {
     read += sentence;
     const moments = () => {
       const candidate = Number(/node_(\d) is a (?:pre-)?candidate/.exec(read)?.[1]);
-      return entriesOf(read, about).flatMap((entry) => steps.map((step) => ({ line, node: about.node, candidate, entry, step, nodes: history.nodesAt(step) })));
+      const term = Number(/.*term (\d+)/.exec(read)?.[1]);
+      return entriesOf(read, about).flatMap((entry) => steps.map((step) => ({ ...about, candidate, term, entry, step, nodes: history.nodesAt(step) })));
     };
     checkSentence(sentence, moments, fail);
   }

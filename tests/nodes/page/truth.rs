@@ -18,6 +18,9 @@ const BUG_COUNT: u64 = 7;
 const FIXED_STORIES: &[&str] = &[
     "lab 3 pre-vote=off; timer 1; deliver; cut 3->1 3->2; append 1 \"x\"; deliver; cut 1->3 2->3",
     "lab 3; cut 1->2 2->3 3->1; timer 1; deliver; cut *->*",
+    "lab 3 pre-vote=off; timer 1; timer 2; drop *->*",
+    "lab 3 pre-vote=off; cut *->3; timer 1; timer 2; deliver; heal; timer 1; deliver",
+    "lab 3 pre-vote=off; timer 1; timer 1; deliver 1->2.1",
 ];
 
 /// Returns the first command of a story. Every second story has a bug, and each bug occurs with both cluster sizes.

@@ -52,7 +52,6 @@ function electionOf(winner, term) {
 function explains(list, expected, senders, inbound) {
   const why = {
     down: (node) => !node.up,
-    up: (node) => node.up,
     'link cut': (node) => senders.every((other) => (inbound === true ? isCut(node, other) : isCut(other, node) || (inbound === 'both' && isCut(node, other)))),
     'AppendEntries in flight': (node) => senders.some((other) => flies(other, node, /^append-entries .*entries=[1-9]/)),
     'InstallSnapshot in flight': (node) => senders.some((other) => flies(other, node, /^install-snapshot /)),
@@ -97,7 +96,11 @@ const CLAIMS = [
     && same(named(list), up().filter((one) => one.role === 'candidate' && one.term === +term)) && named(list).length > 1
     && [...list.matchAll(/(.*?) ha(?:s|ve) (\d)/g)].every(([, names, count]) => named(names).every((one) => votes(one) === +count))
     && (kind === 'Split vote' ? history.winnersOf(term).size === 0 : !hasEndedInSplitVote(term))],
-  ['A node may vote only once per term\\. Random election timeouts make split votes rare\\.', () => true],
+  ['A node may vote only once per term\\.', () => true],
+  [`(?:No RequestVote could reach )?${LIST}(?:, so it|, so they)? ha(?:s|ve) not voted\\.`, (list) => {
+    const term = Math.max(...up().filter(({ role }) => role === 'candidate').map((one) => one.term));
+    return named(list).every(({ id }) => !new RegExp(`node_${id} t${term} +\\S+ +VOTE +(granted|voted)`).test(output));
+  }],
   [`${DENIED}${VOTER} had already voted for (itself|node_\\d) in term (\\d+)\\.`, (voter, asker, other, term) => other !== asker && node(asker).term >= term
     && (node(voter).term > term || node(voter).vote === node(other === 'itself' ? voter : other).id)],
   [`${DENIED}${VOTER}'s log was more up-to-date \\(last index (\\d+) versus (\\d+), both in term (\\d+); §5\\.4\\.1\\)\\.`, (voter, asker, own, other, term) => +own > other
@@ -175,9 +178,11 @@ function narrow(fits) {
   return entry.length > 0;
 }
 
-// Has a majority voted in this term, without a majority for one candidate, and is no request left in flight?
+// Has a majority voted in this term, without a majority for one candidate? A node must have denied a request because it
+// had voted, and no request may be left in flight.
 function hasEndedInSplitVote(term) {
   if (messages.some(({ text }) => text.startsWith(`request-vote term=${term} `))) return false;
+  if (!new RegExp(` t${term} .*denied to .*already voted`).test(output)) return false;
 
   const ballots = [...output.matchAll(new RegExp(` t${term} +\\S+ +VOTE +(?:voted for|granted to) node_(\\d)`, 'g'))];
   const votesFor = ({ id }) => ballots.filter(([, chosen]) => Number(chosen) === id).length;
