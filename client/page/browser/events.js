@@ -106,8 +106,8 @@
     if (state.student && carriesStudentString(line)) return 'string';
     if (isElected(line)) return 'election';
     if (line.kind === 'voteSelf' && !isTermAlreadyLed(tape, line)) return 'candidates';
-    // Other denials belong to an election.
-    if (line.kind === 'denied' && citesActiveLeader(line)) return 'denial';
+    // Other denials belong to an election, or come from a node that has not yet heard of it.
+    if (line.kind === 'denied' && citesActiveLeader(line) && line.term === state.top) return 'denial';
     if (line.kind === 'truncate') return 'truncate';
     if (line.kind === 'start') return 'start';
     if (isNetworkFault(line) || isPause(line)) return 'fault';

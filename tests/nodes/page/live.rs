@@ -176,6 +176,11 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
             "itself and node_2. node_2 timed out earlier, but its log was less up-to-date than a voter's",
             &["node_2 timed out", "node_3 denied node_2's pre-vote request: node_3's log", "node_3 timed out"],
         ),
+        (
+            format!("{elect_node_1}timer 2\n{}deliver", "deliver 2->3\ndeliver 3->2\n".repeat(2)),
+            "node_2 was elected leader of term 2",
+            &["node_2 timed out", "node_2 became the leader of term 2"],
+        ),
         (format!("{cause_split_vote}heal\nrun 3s"), "Split vote in term 2", &split_vote_steps),
         (
             "lab 3 pre-vote=off\ntimer 1\ntimer 2\ntimer 2\ndeliver 1->3\ndeliver 3->1".to_string(),
