@@ -32,9 +32,13 @@ pub fn kind_members(kind: &EventKind) -> Members {
         }
 
         // Changes of role or term.
-        EventKind::State { why, .. } => {
-            members! { kind: "state", why: Json::string(why), reason: reason_json(why), section: paper_section(why) }
-        }
+        EventKind::State { from: old_role, why } => members! {
+            kind: "state",
+            oldRole: old_role.column(),
+            why: Json::string(why),
+            reason: reason_json(why),
+            section: paper_section(why),
+        },
         EventKind::Term { from: old_term, why } => members! {
             kind: "term",
             from: *old_term,

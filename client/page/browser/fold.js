@@ -11,8 +11,8 @@
   // What a node loses when it restarts. `ballots`: for each voter in this round of a candidate, true if its vote has
   // arrived, else the line in which it denied its vote, or false. `denials`: each voter's last such line, of any round.
   // `preVote`: the round began with a pre-vote. `steppedDown`: the line in which it gave up the leadership, until it
-  // knows a leader again. `missing`: a committed entry that it has lost, and waits for. `hasVoted`: it has voted since
-  // its start.
+  // knows a leader or becomes a follower again. `missing`: a committed entry that it has lost, and waits for.
+  // `hasVoted`: it has voted since its start.
   const FORGOTTEN = { ballots: {}, denials: {}, preVote: false, steppedDown: null, missing: '', hasVoted: false };
   // A node without faults. `isolated`: one fault has cut all its links. These objects are replaced, never changed.
   const HEALED = { cut: {}, delay: {}, loss: {}, hold: {}, timerOff: false, isolated: false };
@@ -310,7 +310,7 @@
       if (line.role === 'LEADER') Object.assign(node, { match: Object.fromEntries(state.nodes.map(({ id }) => [id, 0])), next: {} });
       if (line.role === 'LEADER') state.notice = null;
       if (line.role === 'LEADER') for (const one of state.nodes) one.timedOut = null;
-      if (oldRole === 'LEADER') node.steppedDown = line;
+      if (line.role === 'FOLLOWER') node.steppedDown = oldRole === 'LEADER' ? line : null;
       if (line.role === 'CANDIDATE') Object.assign(node, { votedFor: node.id, hasVoted: true });
       Object.assign(node, { votes: 1, ballots: {}, preVote: oldRole === 'PRE-CAND' });
     },

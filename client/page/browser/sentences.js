@@ -234,7 +234,10 @@
   /** @param {Line} line */
   function describeRoleChange(line) {
     switch (line.role) {
-      case 'FOLLOWER': return `stepped down: ${formatReason(line)}`;
+      case 'FOLLOWER': {
+        const verb = line.oldRole === 'LEADER' ? 'stepped down' : 'became a follower';
+        return `${verb}: ${formatReason(line)}`;
+      }
       case 'PRE-CAND': return 'timed out, and asked whether the others would vote (pre-vote)';
       case 'CANDIDATE': return `started an election in term ${line.term}`;
       case 'LEADER': return `became the leader of term ${line.term}`;

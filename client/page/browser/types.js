@@ -35,6 +35,7 @@
  * @property {any} notice the message of the line, as data: see client/page/details.rs
  * @property {number} size the number of nodes in the cluster
  *
+ * @property {string} oldRole the role that the node leaves
  * @property {boolean} pre the line is about a pre-vote
  * @property {number} votes how many votes the candidate has counted
  * @property {number} timerLeft the milliseconds that the node's election timer had left
@@ -76,7 +77,7 @@
  * @property {number} low its shortest election timeout in milliseconds
  * @property {number} high its longest election timeout in milliseconds; 0 if it is unknown
  * @property {Line | null} timedOut its first timeout since the last election, until it knows a leader again
- * @property {Line | null} steppedDown the line in which it gave up the leadership, until it knows a leader again
+ * @property {Line | null} steppedDown the line in which it gave up the leadership, while that explains its role
  * @property {boolean} preVote its candidacy began with a pre-vote
  * @property {number} votes how many votes it has counted as a candidate
  * @property {Record<number, boolean | Line>} ballots by voter, in its current round of requests: true if the vote has

@@ -123,6 +123,7 @@ const CLAIMS = {
       const matching = Object.values(nodes[line.node - 1].match).filter((index) => index >= line.last.i);
       return matching.length + 1 === Number(count);
     }],
+    [/node_(\d) stepped down/, ({ step }, id) => history.states.slice(0, step).some((nodes) => nodes[id - 1].role === 'leader')],
     [/Term (\d+) has no leader/, (_, term) => history.winnersOf(term).size === 0],
     [/^(.*) ha(?:s|ve) not won term (\d+)/, ({ step }, list, term) => {
       const pastLeaders = history.states.slice(0, step).flatMap(leaders);
