@@ -46,7 +46,7 @@
     const skipped = fate?.skipped;
     if (skipped?.retry) {
       const original = skipped.first ? `entry ${skipped.first}` : 'an earlier entry';
-      return `${name} is a client's retry of ${original}: it is in the log twice, but applied only once.`;
+      return `${name} is a client's retry of ${original}, so it is not applied.`;
     }
     if (skipped?.why) return `${name} is committed, but has no effect: ${skipped.why}.`;
 
@@ -155,7 +155,7 @@
     const isInNoKnownLog = holders.length === 0;
     const countsAsUncommitted = isInNoKnownLog || isSurelyUncommitted(state, entry, holders);
     if (fate && countsAsUncommitted) return explainOverwritten(state, nameEntry(entry), fate, holders);
-    if (isInNoKnownLog) return `${nameEntry(entry)} is no longer in any log.`;
+    if (isInNoKnownLog) return `${nameEntry(entry)} is in no log that the page knows.`;
 
     const { t: entryTerm } = entry;
     const status = describeAsUncommitted(state, entry, holders);

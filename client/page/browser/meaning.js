@@ -87,10 +87,10 @@
   // The outcomes of a client's request that a node reports in a CLIENT line.
   const OUTCOMES = {
     redirected: 'Only the leader accepts strings. This node redirects the client to the leader.',
-    noLeader: 'Only the leader accepts strings, and this node knows of no leader. The client tries again.',
+    noLeader: 'Only the leader accepts strings, and this node knows of no leader.',
     leadershipLost: 'The node lost its leadership before it had committed the entry. It does not know whether a later leader will commit or overwrite the entry.',
   };
-  const RETRY = 'The client had no reply, and sent its request again. The request is in the log twice, but the node applies it only once.';
+  const RETRY = 'The client sent its request again. The node applies a request only once.';
 
   const LONG = {
     start: () => ['The process starts, and must read currentTerm, votedFor and the log from disk. commitIndex is volatile.', '§5.1, Figure 2 (persistent state)'],
@@ -137,20 +137,19 @@
       const words = notice?.retry ? RETRY : OUTCOMES[notice?.type];
       return words && [words, '§8'];
     },
-    error: () => ['An error. The line says what is wrong and how to fix it.', ''],
     fault: () => ['A fault was injected or removed. Raft must stay safe when nodes stop, and when messages are lost or delayed.', '§2 (the failures that Raft tolerates)'],
     send: (line) => ({
       asked: [`A client sends a request to ${line.words[0] === '"' ? 'append this string' : 'change this list'}. Only a leader may accept it, and must commit the entry before it confirms the request.`, '§8'],
       ok: ['The leader has committed and applied the entry, so it replies to the client.', '§8'],
-      failed: [`The client received this reply: ${line.why}.`, '§8'],
+      failed: [`The client got no confirmation: ${line.why}.`, '§8'],
     })[line.state],
     story: (line) => [/^[#?]/.test(line.words) ? 'The narration of the story.' : /^goal/.test(line.words) ? 'The goal. Your moves count from here.' : 'A command of the story, or one of your moves.', ''],
     claim: ({ words, holds, why, lines }) => [`The story claims that there is ${words.startsWith('never') ? 'no such line' : 'such a line'} above. This ${holds ? 'holds.' : `does not hold: ${why}${lines.length ? '' : '.'}`}`, ''],
     read: () => ['A client reads the strings. To avoid a stale reply, a leader may reply only after it has committed an entry of its own term, and a majority has confirmed its leadership since the read arrived.', 'thesis §6.4'],
     webLost: (line) => [`The web server has no connection to ${name(line.peer)}: ${line.why}. This node's state may be out of date.`, ''],
     webHeard: (line) => [`The web server is connected to ${name(line.peer)}, and receives its log output.`, ''],
-    webSkipped: () => ['This page has skipped lines, because they came too fast or while it was not connected to a node. The log output of the nodes has all of them.', ''],
-    order: () => ['Requested on this page. The FAULT lines of the nodes show the result.', ''],
+    webSkipped: () => ['This page has skipped lines, because they came too fast or while it was not connected to a node.', ''],
+    order: () => ['Requested on this page.', ''],
   };
 
   // The same for a student's nodes, by the rules of the lab. There a node needs no disk.
@@ -178,8 +177,7 @@
       ok: 'The client is told that a majority has the string.',
       failed: `The client does not get True: ${line.why}.`,
     })[line.state],
-    webLost: (line) => `${name(line.peer)} has stopped: ${line.why}. Its strings are lost, because they were only in memory.`,
-    order: () => 'Requested on this page.',
+    webLost: (line) => `${name(line.peer)} has stopped: ${line.why}.`,
   };
 
   // `student`: the line is of a student's node.

@@ -38,7 +38,7 @@
     if (effect) return `Messages from node_${line.node} to ${listIds(line.peers)} are ${effect}.`;
     if (isNetworkFault(line)) return describeNetwork(state);
 
-    // A 'peer' line may show a stop too, but it is described as a lost connection.
+    // A 'peer' line may show a stop too, but it is about a connection.
     const stoppedId = stoppedNodeId(line);
     if (stoppedId && line.kind !== 'peer') return `node_${stoppedId} ${stopVerb(line)}.`;
 
@@ -202,7 +202,7 @@
 
     switch (line.kind) {
       case 'start': return term ? `restarted in term ${term}, in the follower state` : 'started in the follower state';
-      case 'peer': return line.state === 'connected' ? `connected to ${peer}` : `lost the connection to ${peer}`;
+      case 'peer': return describeConnection(line);
       case 'fault': return isPause(line) ? `was paused for ${lasted(line.by)}` : '';
 
       // Elections
@@ -229,6 +229,15 @@
 
       default: return '';
     }
+  }
+
+  /**
+   * Returns '' for a failed attempt to connect, because there may have been no connection to lose.
+   * @param {Line} line
+   */
+  function describeConnection({ state, peer }) {
+    if (state === 'connected') return `connected to node_${peer}`;
+    return state === 'lost' ? `lost the connection to node_${peer}` : '';
   }
 
   /** @param {Line} line */

@@ -7,8 +7,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const {
-    electionSteps, entrySteps, fold, lineKinds, linesAfter, linesBefore, sentences, stateAfter, stateBefore, stepSearch,
-    why,
+    electionSteps, entrySteps, lineKinds, linesAfter, linesBefore, sentences, stateAfter, stepSearch, why,
   } = Page;
   const { isNetworkFault, lastEntryOf, stoppedNodeId } = lineKinds;
   const { actionOf, describeLine } = sentences;
@@ -160,21 +159,11 @@
     // `lastDisturbances` gives the crash its sentence, unless the node already counted as down.
     const findings = [...lastDisturbances(tape, [crash]), ...lostConnections];
 
-    const wasLeader = fold.leader(stateBefore(tape, crash))?.id === crashedId;
-    const lastLine = lostConnections.at(-1) ?? crash;
-    /** @type {import('./types.js').State} */
-    const state = stateAfter(tape, lastLine);
-    if (wasLeader && state.nodes.some((node) => node.up)) {
-      findings.push({ line: lastLine, words: 'Heartbeats no longer reset the followers\' election timeouts.' });
-    }
-
     // The status is unknown if there is no leader, and the page does not receive the lines of a running node.
-    const status = why.status(state);
+    const lastLine = lostConnections.at(-1) ?? crash;
+    const status = why.status(stateAfter(tape, lastLine));
     if (!status) return findings.length > 0 ? findings : [crash];
-
-    // `why.blocker` says what a commit is waiting for, or is ''.
-    const outcome = why.blocker(state) || `${status} The running nodes are still a majority.`;
-    return [...findings, { line: lastLine, words: outcome }];
+    return [...findings, { line: lastLine, words: status }];
   }
 
   /**

@@ -215,7 +215,7 @@
       if (text !== lostText || !isSameRequest) continue;
 
       const result = `node_${line.node} appended it at index ${index}`;
-      return { line, words: `The client had no confirmation, and sent its string again: ${result}.` };
+      return { line, words: `The client sent its string again: ${result}.` };
     }
     return undefined;
   }

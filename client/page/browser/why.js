@@ -47,21 +47,11 @@
    * @param {State} state
    */
   function status(state) {
-    const blockage = describeBlockage(state);
-    if (blockage) return blockage;
+    const reason = blockingReason(state);
+    if (reason) return join(...reason.sentences);
 
     const leader = newestLeader(state);
     return leader ? `node_${leader.id} is the leader of term ${leader.term}.` : '';
-  }
-
-  /**
-   * Returns the `blockingReason` as one text, or ''.
-   * @param {State} state
-   * @returns {string}
-   */
-  function describeBlockage(state) {
-    const reason = blockingReason(state);
-    return reason ? join(...reason.sentences) : '';
   }
 
   /**
@@ -345,6 +335,6 @@
     return null;
   }
 
-  const why = { blocker: describeBlockage, blockingReason, isSplitVote, ofNode: explainNode, sideNote, status };
+  const why = { blockingReason, isSplitVote, ofNode: explainNode, sideNote, status };
   Object.assign(Page, { why });
 })();

@@ -1,4 +1,4 @@
-// Explains an election that has been won: who voted for the winner, and why no other node won. An example:
+// Explains an election that has been won: who voted for the winner, and what preceded the win. An example:
 //
 //   node_2 was elected leader of term 2: it counted 2 of 3 votes, from itself and node_3.
 //   node_1 timed out earlier, but did not win.
@@ -54,9 +54,10 @@
 
     // A candidate logs a 'received' line for each vote of a `peer`, unless it runs a student's program.
     const receivedVotes = electionLines.filter((line) => line.kind === 'received' && line.node === elected.node);
-    if (receivedVotes.length === 0) return `${result}.`;
-
     const votesWithOwn = receivedVotes.length + 1;
+    const hasLineForEachVote = receivedVotes.at(-1)?.votes === votesWithOwn;
+    if (!hasLineForEachVote) return `${result}.`;
+
     const clusterSize = receivedVotes[0].size;
     const peers = listIds(receivedVotes.map((line) => line.peer));
     const voters = receivedVotes.length > 1 ? `itself, ${peers}` : `itself and ${peers}`;
@@ -64,7 +65,7 @@
   }
 
   /**
-   * Says why this node has won and no other, or returns '' if the lines do not tell.
+   * Says what preceded the win, such as a split vote or a rival's timeout; or returns '' if the lines do not tell.
    * @param {Tape} tape
    * @param {Line} elected the line in which the winner becomes the leader
    * @param {Line[]} electionLines the lines of its term
@@ -74,9 +75,6 @@
     const state = stateBefore(tape, elected);
     const winner = state.nodes[elected.node - 1];
     const rivals = rivalsOf(state, winner.id);
-
-    const outdatedRivals = rivals.filter((rival) => rival.logDenial);
-    if (outdatedRivals.length > 0) return describeOutdatedRivals(outdatedRivals, winner);
 
     const previousTerm = elected.term - 1;
     if (isSplitVote(state, previousTerm)) {
@@ -109,17 +107,6 @@
       rivals.push({ id, timeoutLine, logDenial: denialsSinceTimeout.find(citesNewerLog) });
     }
     return rivals;
-  }
-
-  /**
-   * @param {Rival[]} rivals were denied a vote because of their logs
-   * @param {Node} winner
-   */
-  function describeOutdatedRivals(rivals, winner) {
-    const wereAllEarlier = rivals.every((rival) => timedOutEarlier(rival, winner));
-    const timing = wereAllEarlier ? 'timed out earlier' : 'also timed out';
-    const theirLogsWere = rivals.length > 1 ? 'their logs were' : 'its log was';
-    return `${listNodes(rivals)} ${timing}, but ${theirLogsWere} less up-to-date than a voter's (§5.4.1).`;
   }
 
   /**

@@ -149,12 +149,12 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         (
             format!("{elect_node_1}crash 1\nrun 1s"),
             "The leader, node_1, stopped.",
-            &["Before: node_1 is the leader", "timeouts"][..],
+            &["Before: node_1 is the leader", "There is no leader."][..],
         ),
         (
             format!("{elect_node_1}crash 3\nrun 1s"),
             "node_3 stopped. node_1 is the leader of term 1.",
-            &["still a majority"],
+            &["node_3 stopped.", "node_1 is the leader of term 1.\n"],
         ),
         (
             format!("{elect_node_1}partition 1 | 2 | 3\nrun 30s"),
@@ -173,7 +173,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
         (
             format!("{elect_node_1}append 1 a\ndeliver 1->3\ndrop 1->2\ncrash 1\ntimer 2\ndeliver\ntimer 3\ndeliver"),
-            "itself and node_2. node_2 timed out earlier, but its log was less up-to-date than a voter's",
+            "itself and node_2. node_2 timed out earlier, but did not win.",
             &["node_2 timed out", "node_3 denied node_2's pre-vote request: node_3's log", "node_3 timed out"],
         ),
         (

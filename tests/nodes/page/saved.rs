@@ -259,6 +259,6 @@ fn unresolvable_node_is_shown_as_unreachable_not_down() {
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(line => line.peer === 3))");
     let node_labels = "[...document.querySelectorAll('.node')].map(node => node.textContent).join('|')";
     browser.wait_until(&format!("/node_2[^|]*down 1.*node_3[^|]*unreachable/.test({node_labels})"));
-    let explanation = browser.eval("Page.why.blocker(Page.run.tape.head)");
+    let explanation = browser.eval("Page.why.status(Page.run.tape.head)");
     assert!(explanation.starts_with("Only 1 of 3 nodes is reachable"), "{explanation}");
 }

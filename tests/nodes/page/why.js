@@ -34,8 +34,8 @@ const flies = (from, to, form) => messages.some((one) => one.from === from.id &&
 // What the current sentence has named so far: entries with this index and text, a candidate, a node, an election.
 let entry, candidate, subject, election;
 
-// Reads an election from the log output. `lines`: those since the previous election. `rivals`: the other nodes that
-// have timed out in them, and heard no leader since. `earlier`: those that did so before the winner.
+// Reads an election from the log output. `rivals`: the other nodes that have timed out since the previous election,
+// and heard no leader since. `earlier`: those that did so before the winner.
 function electionOf(winner, term) {
   const end = output.search(new RegExp(`node_${winner.id} t${term} +LEADER +STATE`));
   const lines = output.slice(0, end).split(/LEADER +STATE/).at(-1).split('\n');
@@ -45,7 +45,7 @@ function electionOf(winner, term) {
     return own.findIndex((line, n) => n > heard && /-> (pre-)?candidate|asked again|VOTE +voted for/.test(line));
   };
   const rivals = all().filter((one) => one !== winner && timeout(one) >= 0);
-  return end >= 0 && { winner, lines, rivals, earlier: rivals.filter((one) => timeout(one) < timeout(winner)) };
+  return end >= 0 && { winner, rivals, earlier: rivals.filter((one) => timeout(one) < timeout(winner)) };
 }
 
 // Checks a list like `node_1 and node_2 (down), node_3`. `senders`: the nodes at the other end of the link.
@@ -156,8 +156,6 @@ const CLAIMS = [
   [`In term (\\d+), ${LIST} had split the vote\\.`, (term, list) => named(list).length > 1 && !all().some((one) => hasLed(one, term))
     && same(named(list), all().filter(({ id }) => new RegExp(`node_${id} t${term} +CANDIDATE`).test(output)))],
   [`${LIST} timed out earlier, but did not win\\.`, (list) => named(list).every((one) => election.earlier.includes(one))],
-  [`${LIST} (timed out earlier|also timed out), but (?:its log was|their logs were) less up-to-date than a voter's \\(§5\\.4\\.1\\)\\.`, (list, did) => named(list)
-    .every((one) => election[did.endsWith('earlier') ? 'earlier' : 'rivals'].includes(one) && election.lines.some((line) => line.includes(`denied to node_${one.id}: its log ends`)))],
   [`${N} timed out while ${N} was still the leader of term (\\d+)\\.`, (winner, name, term) => node(winner) === election.winner && hasLed(node(name), term)],
   [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): the entry is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
   [`${N} started an election in term (\\d+), and voted for itself\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],

@@ -257,8 +257,7 @@ fn walkthrough_leaves_out_unknown_status() {
     let pause_steps = browser
         .eval("stepsAfter({ kind: 'fault', node: 2, term: 1, role: 'FOLLOWER', does: 'pause', peers: [], by: 3000 })");
 
-    let expected_crash_steps = "Before: node_1 is the leader of term 1. | The leader, node_1, stopped. | \
-                                Heartbeats no longer reset the followers' election timeouts.";
+    let expected_crash_steps = "Before: node_1 is the leader of term 1. | The leader, node_1, stopped.";
     assert_eq!([crash_steps, pause_steps], [expected_crash_steps, "node_2 was paused for 3.0 s."]);
     assert_no_page_errors(&browser);
 }
