@@ -90,8 +90,15 @@
       : `${name} is a candidate in term ${candidate.term}.`;
     if (candidate.votes >= majority(state)) return `${role} It has counted ${formatVotes(candidate)}, a majority.`;
 
-    const progress = `It has ${formatVotes(candidate)} and needs ${majority(state)}.`;
-    return join(role, progress, describeMissingReplies(state, candidate));
+    return join(role, describeMissingVotes(state, candidate), describeMissingReplies(state, candidate));
+  }
+
+  /**
+   * @param {State} state
+   * @param {Node} candidate
+   */
+  function describeMissingVotes(state, candidate) {
+    return `node_${candidate.id} has ${formatVotes(candidate)} and needs ${majority(state)} in total.`;
   }
 
   /**
@@ -269,7 +276,7 @@
   }
 
   const candidates = {
-    currentDenials, describeCandidate, describeContest, describeNonVoters, formatVotes, hasOpenContest,
+    currentDenials, describeCandidate, describeContest, describeMissingVotes, describeNonVoters, hasOpenContest,
     isCampaigning, isPreCandidate, isSplitVote, newestCandidates,
   };
   Object.assign(Page, { candidates });

@@ -1,7 +1,7 @@
 // Explains a log entry: is it committed, what does it wait for, or where has it gone? The page shows this when the
 // reader clicks an entry, and why.js uses it too. An example:
 //
-//   Entry 2 ("x") is not committed: it is on 1 of 3 nodes, and needs 2. Missing on node_2 and node_3 (link cut).
+//   Entry 2 ("x") is not committed: it is on 1 of 3 nodes, and needs 2 in total. Missing on node_2 and node_3 (down).
 //
 // An entry is `{i, t, w}`: its index, its term and its text. Its *holders* are the nodes that have it. If it was
 // overwritten, or the state machine skipped it instead of applying it, the state has a record of that: its *fate*.
@@ -117,8 +117,9 @@
       return awaited ? `${facts}: it has no acknowledgement from ${awaited}.` : `${facts}.`;
     }
 
+    const status = describeAsUncommitted(state, entry, holders);
     return join(
-      `${describeAsUncommitted(state, entry, holders)}: it is on ${count} nodes, and needs ${majority(state)}.`,
+      `${status}: it is on ${count} nodes, and needs ${majority(state)} in total.`,
       describeMissing(state, entry, holders),
     );
   }

@@ -31,7 +31,7 @@
    *      "node_1 counted 2 of 3 replicas of entry 2: a majority."
    * 2. The chosen line is of a candidate, and the reason describes that candidate: only the reason. A line in which the
    *    candidate denies its own vote to another node is an exception, because the reason does not cover it.
-   *      "node_1 is a candidate in term 2. It has 1 vote and needs 2. …"
+   *      "node_1 is a candidate in term 2. node_1 has 1 vote and needs 2 in total. …"
    * 3. The cluster is *blocked*, which means that why.js has a blocking reason, even if that is only an entry under
    *    way: the opening, if any, and that reason.
    *      "node_2 stopped. node_3 is also down. Only 1 of 3 nodes is up. …"

@@ -315,7 +315,10 @@
   function nameLastEntry(line) {
     const { i: index, w: text } = lastEntryOf(line);
     if (text === 'no-op') return 'the no-op';
-    return hasClientString(text) ? shorten(text) : `entry ${index}`;
+    if (!hasClientString(text)) return `entry ${index}`;
+
+    // A write to a key begins with its own verb, such as `append-to`.
+    return text[0] === '"' ? shorten(text) : `the command ${shorten(text)}`;
   }
 
   /** @param {Line} line */

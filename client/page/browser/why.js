@@ -13,8 +13,8 @@
   const { Page } = /** @type {any} */ (window);
   const { candidates, cluster, entries, fold, lineKinds, phrases, sentences, whyNode } = Page;
   const {
-    currentDenials, describeCandidate, describeContest, formatVotes, hasOpenContest, isPreCandidate, isSplitVote,
-    newestCandidates,
+    currentDenials, describeCandidate, describeContest, describeMissingVotes, hasOpenContest, isPreCandidate,
+    isSplitVote, newestCandidates,
   } = candidates;
   const { currentLeader, isObserved, isUnreachable, majority, reachableFrom } = cluster;
   // `newestLeader` is the running leader with the highest term. It is the `currentLeader` too, unless too many nodes
@@ -113,14 +113,6 @@
     const entry = entries.mainUncommittedEntry(state, leader);
     if (entry) return entries.explain(state, entry);
     return `node_${leader.id} is still the leader, but a commit needs ${majority(state)} nodes.`;
-  }
-
-  /**
-   * @param {State} state
-   * @param {Node} candidate
-   */
-  function describeMissingVotes(state, candidate) {
-    return `node_${candidate.id} has ${formatVotes(candidate)} and needs ${majority(state)}.`;
   }
 
   /**

@@ -195,7 +195,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
         (
             format!("{elect_node_1}crash 2 3\nappend 1 \"a\"\ndeliver"),
-            "Entry 2 (\"a\") is not committed: it is on 1 of 3 nodes, and needs 2.",
+            "Entry 2 (\"a\") is not committed: it is on 1 of 3 nodes, and needs 2 in total.",
             &["node_1 appended \"a\"", "Only 1 of 3 nodes is up. Entry 2 (\"a\") is not committed"],
         ),
         (

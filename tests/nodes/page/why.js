@@ -76,7 +76,7 @@ const CLAIMS = [
   ['Only (\\d) of (\\d) nodes (?:is|are) up\\.', (count, size) => +count === up().length && +size === all().length && count < majority()],
   ['An election needs (\\d) votes\\.', (count) => +count === majority()],
   [`${N} is still the leader, but a commit needs (\\d) nodes\\.`, (name, count) => leads(node(name)) && +count === majority()],
-  [`${N} has (\\d) (pre-)?votes? and needs (\\d)\\.?`, (name, count, pre, needs) => (candidate = node(name)).role === `${pre || ''}candidate` && votes(candidate) === +count && +needs === majority()],
+  [`${N} has (\\d) (pre-)?votes? and needs (\\d) in total\\.?`, (name, count, pre, needs) => (candidate = node(name)).role === `${pre || ''}candidate` && votes(candidate) === +count && +needs === majority()],
   ['While there is no leader, each election timeout starts a new term\\.', () => !nodes.preVote],
   ['Without a majority, it must not start an election or increment its term\\.', () => candidate.role === 'pre-candidate'],
   ['No node can exchange messages with a majority, because links are cut\\.', () => up().every((one) => reach(one).length < majority())],
@@ -88,7 +88,6 @@ const CLAIMS = [
   ['A follower may start an election when its election timeout expires\\.', () => up().every(({ role }) => !role.endsWith('candidate'))],
   [`${N} is a candidate in term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'candidate' && candidate.term === +term],
   [`${N} is a pre-candidate: it asks whether it could win term (\\d+)\\.`, (name, term) => (candidate = node(name)).role === 'pre-candidate' && candidate.term === term - 1],
-  ['It has (\\d) (?:pre-)?votes? and needs (\\d)\\.', (count, needs) => votes(candidate) === +count && +needs === majority()],
   [`No reply has arrived from ${LIST}\\.`, (list) => explains(list, all().filter((one) => !(one.id in candidate.ballots)
     // A denial counts as a reply, even if it has not arrived.
     && (named(list).includes(one) || !new RegExp(`node_${one.id} t.*denied to node_${candidate.id}`).test(output))), [candidate], 'both')],
@@ -127,7 +126,7 @@ const CLAIMS = [
   ['is not known to be committed', () => narrow((one) => !committed.has(key(one)))],
   ['from term (\\d+)', (term) => narrow((one) => one.t === +term)],
   ['(?:: it |, and )?is on (\\d) of (\\d) nodes\\.?', (count, size) => +size === all().length && narrow((one) => holders(one).length === +count)],
-  [', and needs (\\d)\\.', (count) => +count === majority() && narrow((one) => holders(one).length < count && one.t === leader()?.term)],
+  [', and needs (\\d) in total\\.', (count) => +count === majority() && narrow((one) => holders(one).length < count && one.t === leader()?.term)],
   [`Missing on ${LIST}\\.`, (list) => narrow((one) => explains(list, all().filter((other) => !holds(other, one)), holders(one).includes(leader()) ? [leader()] : holders(one).filter((other) => other.up)))],
   [`, but ${N} has not committed it: it has no acknowledgement from ${LIST}\\.`, (name, list) => leads(node(name)) && narrow((one) => holds(node(name), one) && node(name).commit < one.i
     && explains(list, holders(one).filter(({ id }) => node(name).match[id] < one.i), [node(name)], true))],

@@ -200,7 +200,7 @@ fn story_controls_update_caption_and_url() {
     // At the end of a story, the play button acts like the Run button.
     click(&browser, "play");
     browser.wait_until(&caption_contains(
-        "Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3. While there is no leader, each election timeout",
+        "Only 2 of 5 nodes are up. node_4 has 2 votes and needs 3 in total. While there is no leader, each election",
     ));
     click(&browser, "pause");
     click(&browser, "node_1: down");
