@@ -333,3 +333,25 @@ fn right_to_left_strings_keep_order_and_are_not_translated() {
     assert_eq!(browser.eval("document.querySelector('#detail .raw').textContent === Page.run.view.focus.raw"), "true");
     assert_no_page_errors(&browser);
 }
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn only_the_live_page_reloads_after_the_back_forward_cache() {
+    let (_cluster, web, browser) = open_page();
+    // The browser announces a reload at once, with the event `navigate`.
+    let reloads = |persisted: bool| {
+        browser.run_script(&format!(
+            "let reloads = false;
+             navigation.onnavigate = event => {{ reloads = event.navigationType === 'reload'; event.preventDefault() }};
+             dispatchEvent(new PageTransitionEvent('pageshow', {{ persisted: {persisted} }}));
+             navigation.onnavigate = null;
+             return String(reloads)"
+        ))
+    };
+    assert_eq!([reloads(false), reloads(true)], ["false", "true"]);
+
+    browser.open("about:blank");
+    browser.open(&web.url(1, "/#start"));
+    browser.wait_until("document.querySelector('#ring .node')");
+    assert_eq!(reloads(true), "false");
+}
