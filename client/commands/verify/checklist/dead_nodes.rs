@@ -5,18 +5,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_lab::types::{NodeId, Role};
+use raft_lab::event::EventKind;
+use raft_lab::types::{DiskId, NodeId, Role};
 use raft_lab::verify::logs::LogLine;
 
 use super::evidence::{Observation, is_election_win, not_seen};
 use super::processes::Process;
 
 /// Looks for a follower that stops and restarts while the leader stays the same: the first line of a leader after the
-/// restart has the same term as the follower's last line before it.
+/// restart has the same term as the follower's last line before it. The cluster must accept the follower's disk.
 pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observation {
     let leader_positions: Vec<usize> =
         (0..lines.len()).filter(|&position| lines[position].event.role == Role::Leader).collect();
+    let rejected_disks = find_rejected_disks(lines, processes);
 
+    let mut reason = "no follower stopped and rejoined within one term".to_string();
     for process in processes {
         let Some(restart) = process.next_start_position else { continue };
 
@@ -28,13 +31,40 @@ pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observati
         let leader = &lines[leader_position].event;
         let was_follower_in_same_term = before_stop.role == Role::Follower && before_stop.term == leader.term;
         // A node starts as a follower, so the role alone does not show that it followed the leader.
-        if was_follower_in_same_term && process.has_joined_cluster(lines) {
-            let description =
-                format!("{} restarted, and {} remained the leader of term {}", process.node, leader.node, leader.term);
-            return Observation::Seen { description, positions: vec![process.last_position, restart, leader_position] };
+        if !was_follower_in_same_term || !process.has_joined_cluster(lines) {
+            continue;
+        }
+
+        if let EventKind::Start { disk: Some(disk), .. } = lines[restart].event.fact
+            && rejected_disks.contains(&disk)
+        {
+            reason = format!("{} restarted with an empty disk, and was not readmitted", process.node);
+            continue;
+        }
+
+        let description =
+            format!("{} restarted, and {} remained the leader of term {}", process.node, leader.node, leader.term);
+        return Observation::Seen { description, positions: vec![process.last_position, restart, leader_position] };
+    }
+    not_seen(&reason)
+}
+
+/// Returns the disks that were created at a restart, and that no node has readmitted or accepted.
+fn find_rejected_disks(lines: &[LogLine], processes: &[Process]) -> BTreeSet<DiskId> {
+    let mut disks = BTreeSet::new();
+    for process in processes.iter().filter(|process| process.is_restart) {
+        if let EventKind::Start { new_disk: true, disk: Some(disk), .. } = lines[process.first_position].event.fact {
+            disks.insert(disk);
         }
     }
-    not_seen("no follower stopped and rejoined within one term")
+
+    for line in lines {
+        // A PEER line shows the peer's disk only if the node accepts it.
+        if let EventKind::Readmitted { disk, .. } | EventKind::Peer { disk: Some(disk), .. } = line.event.fact {
+            disks.remove(&disk);
+        }
+    }
+    disks
 }
 
 struct StoppedLeader {
@@ -124,6 +154,7 @@ mod tests {
     use raft_lab::types::Term;
     use raft_lab::verify::logs::LogReader;
 
+    use super::super::processes::find_processes;
     use super::*;
 
     #[test]
@@ -135,5 +166,46 @@ mod tests {
         let mut reader = LogReader::new();
         reader.read("läuft.log", text.as_bytes()).unwrap();
         assert_eq!(next_elections(&reader.finish().lines), [Some(3), Some(2), Some(3), Some(5), Some(5), None]);
+    }
+
+    #[test]
+    fn follower_with_an_empty_disk_counts_only_if_the_cluster_accepts_it() {
+        let heartbeat = [
+            "node_1 t1  LEADER    HEARTBEAT  sent to node_2",
+            "node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1",
+        ];
+        // The run has a heartbeat before and after each of these lines, and no append.
+        let evaluate = |events: &[&str]| {
+            let mut lines = heartbeat.to_vec();
+            for event in events {
+                lines.push(event);
+                lines.extend(heartbeat);
+            }
+            let text: String = (10..).zip(lines).map(|(second, line)| format!("12:00:{second}.000 {line}\n")).collect();
+
+            let mut reader = LogReader::new();
+            reader.read("läuft.log", text.as_bytes()).unwrap();
+            let lines = reader.finish().lines;
+            match find_dead_follower(&lines, &find_processes(&lines)) {
+                Observation::Seen { description, .. } | Observation::NotSeen(description) => description,
+            }
+        };
+
+        let start = "FOLLOWER  START      node_2 of 3, election timeout 6-10 s, heartbeat every 2 s";
+        let disk = "disk 00000000000000b2";
+        let wiped = format!("node_2 t0  {start}, new {disk}");
+        let restarted = format!("node_2 t1  {start}, empty log, {disk}");
+        let peer = "node_1 t1  LEADER    PEER       node_2";
+        let readmitted = format!("{peer} readmitted by 2@1 with {disk}: its votes count from t2 on");
+        let accepted = format!("{peer} connected: node_2:1234, {disk}");
+
+        let seen = "node_2 restarted, and node_1 remained the leader of term 1";
+        assert_eq!(evaluate(&[&restarted]), seen);
+        assert_eq!(evaluate(&[&wiped, &readmitted]), seen);
+        assert_eq!(evaluate(&[&wiped, &accepted]), seen);
+
+        let not_seen = "node_2 restarted with an empty disk, and was not readmitted";
+        assert_eq!(evaluate(&[&wiped]), not_seen);
+        assert_eq!(evaluate(&[&wiped, &restarted]), not_seen);
     }
 }
