@@ -118,8 +118,7 @@
    * @returns {Step | null}
    */
   function introductoryStep(tape, firstLine) {
-    const eventStart = isNetworkFault(firstLine) ? firstFaultOfPartition(tape, firstLine) : firstLine;
-    const startPos = tape.posOf(eventStart);
+    const startPos = tape.posOf(beginningOf(tape, firstLine));
     // The step needs an earlier line to show.
     if (startPos <= 0) return null;
 
@@ -131,16 +130,22 @@
   }
 
   /**
-   * A partition has a fault line for each node, and only the last one is a step. This returns the first one, so that
-   * "Before" shows the network without any part of the partition.
+   * Returns the first line of the change that `lastLine` completes, so that "Before" shows no part of that change. A
+   * partition has a fault line for each node. A candidate logs its new role, and then its vote.
    * @param {Tape} tape
-   * @param {Line} lastFault
+   * @param {Line} lastLine
    */
-  function firstFaultOfPartition(tape, lastFault) {
-    const pos = tape.posOf(lastFault);
-    const precedingLines = tape.lines.slice(Math.max(0, pos - MAX_PARTITION_LINES), pos);
-    const firstFault = precedingLines.find((line) => isNetworkFault(line) && lastFault.at - line.at <= TOGETHER_MS);
-    return firstFault ?? lastFault;
+  function beginningOf(tape, lastLine) {
+    /** @type {Line[]} */
+    const precedingLines = linesBefore(tape, lastLine, MAX_PARTITION_LINES);
+
+    let firstLine;
+    if (isNetworkFault(lastLine)) {
+      firstLine = precedingLines.find((line) => isNetworkFault(line) && lastLine.at - line.at <= TOGETHER_MS);
+    } else if (lastLine.kind === 'voteSelf') {
+      firstLine = precedingLines.find((line) => line.role === 'CANDIDATE' && line.term === lastLine.term);
+    }
+    return firstLine ?? lastLine;
   }
 
   // --- The searches for crashes, starts and faults
