@@ -126,7 +126,7 @@
 
   /**
    * Lists the followers that have the entry although the leader does not know that. Returns '' if the leader already
-   * knows of a majority.
+   * knows of a majority, or if its lines do not show what it knows.
    * @param {State} state
    * @param {Entry} entry
    * @param {Node[]} holders
@@ -138,6 +138,8 @@
     if (counted.length >= majority(state)) return '';
 
     const awaited = holders.filter((node) => !counted.includes(node));
+    if (awaited.some((node) => matchIndex[node.id] === undefined)) return '';
+
     /** @param {Message} message */
     const isAcknowledgement = (message) => messages.acknowledgesEntry(message, index);
     /** @param {Node} follower */

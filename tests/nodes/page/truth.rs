@@ -21,6 +21,7 @@ const FIXED_STORIES: &[&str] = &[
     "lab 3 pre-vote=off; timer 1; timer 2; drop *->*",
     "lab 3 pre-vote=off; cut *->3; timer 1; timer 2; deliver; heal; timer 1; deliver",
     "lab 3 pre-vote=off; timer 1; timer 1; deliver 1->2.1",
+    "lab 3; timer 1; deliver; timer 1; deliver 1->2.1; append 1 \"x\"; deliver 1->2.1; drop 2->1.2",
 ];
 
 /// Returns the first command of a story. Every second story has a bug, and each bug occurs with both cluster sizes.
