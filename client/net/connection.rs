@@ -18,7 +18,7 @@ use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::lines::{Line, LineError, LineReader};
 
 use crate::net::stream::Stream;
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);

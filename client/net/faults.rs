@@ -12,7 +12,7 @@ use raft_lab::wire::fault::{CutDirection, Fault};
 
 use crate::net::connection::{Connection, local_error};
 use crate::net::status::poll_node;
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::options::{Options, parse_integer};
 use crate::terminal::output::Failure;
 

@@ -22,7 +22,7 @@ use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use crate::net::connection::Connection;
 use crate::net::explain;
 use crate::net::status::connect_with_status;
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::{Failure, print_stderr};
 

@@ -21,7 +21,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
 
 use super::details::{entry_texts, millis_of_day};
-use crate::terminal::json::{Json, Members, members};
+use crate::json::{Json, Members, members};
 
 /// Returns the members `shows` and `needs` of a node's line. Most keys come from the module `order`, which uses the
 /// same causes to sort the lines.

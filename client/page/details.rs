@@ -16,7 +16,7 @@ use raft_lab::event::notice::{NotLeader, Notice};
 use raft_lab::event::{Reason, Span};
 use raft_lab::types::EntryId;
 
-use crate::terminal::json::{Json, members};
+use crate::json::{Json, members};
 
 const MILLIS_PER_DAY: u64 = 24 * 60 * 60 * 1000;
 

@@ -19,7 +19,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::fault::{CutDirection, DisplayDuration, Fault};
 
 use super::details::{entry_texts, millis, not_leader_json, notice_json, paper_section, reason_json};
-use crate::terminal::json::{Json, Members, members};
+use crate::json::{Json, Members, members};
 
 /// Returns the JSON fields for one kind of event.
 pub fn kind_members(kind: &EventKind) -> Members {

@@ -15,9 +15,9 @@ use raft_lab::types::NodeId;
 
 use super::note;
 use super::tape::Tape;
-use crate::net::batches::Batches;
-use crate::net::feed::{BacklogAs, FeedItem, watch_nodes};
-use crate::net::thread::start_thread;
+use crate::log_output::batches::Batches;
+use crate::log_output::feed::{BacklogAs, FeedItem, watch_nodes};
+use crate::os::thread::start_thread;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 

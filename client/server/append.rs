@@ -16,9 +16,9 @@ use super::gateway::{Gateway, QueuedAppend};
 use super::nodes::APPEND_TIMEOUT;
 use super::pool::WriteError;
 use super::response::{error_response, failed_write_response, json_response};
-use crate::net::thread::start_thread;
+use crate::json::members;
+use crate::os::thread::start_thread;
 use crate::page::note::{self, WriteState};
-use crate::terminal::json::members;
 
 /// The maximum number of queued appends from the page. Further appends are rejected.
 const MAX_QUEUED_APPENDS: usize = 100;

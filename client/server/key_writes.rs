@@ -19,7 +19,7 @@ use super::gateway::Gateway;
 use super::pool::WriteError;
 use super::response::{error_response, failed_write_response};
 use super::write_order::CompletedWait;
-use crate::terminal::json::Json;
+use crate::json::Json;
 use crate::terminal::output::Failure;
 
 /// Sends the write to `target`, which is the leader or one specific node, and responds once the write is committed.

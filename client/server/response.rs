@@ -6,9 +6,9 @@ use raft_lab::http::Response;
 use raft_lab::types::NodeId;
 
 use super::pool::WriteError;
+use crate::json::{Json, members};
 use crate::net::advice::LOCAL_ERROR_HELP;
 use crate::net::connection::is_local_error;
-use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
 /// Returns a response with a single-line JSON body.

@@ -14,7 +14,7 @@ use raft_lab::text::utf16::in_utf8;
 use raft_lab::text::{Word, shorten, unquote};
 use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
 
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::output::{Failure, print_stderr};
 
 /// How many changes are read ahead. [`WINDOW`] is the number of requests that may be in flight at once.

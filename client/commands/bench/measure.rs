@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use super::costs::{Costs, compute_costs};
 use super::load::{Results, SharedState, Workload, run_client};
 use crate::net::status::{PolledNode, poll_all};
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::output::{Failure, ProgressLine};
 
 /// How often the progress line is updated.

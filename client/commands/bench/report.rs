@@ -18,7 +18,7 @@ use super::histogram::{Histogram, format_millis};
 use super::load::Workload;
 use super::measure::Measurement;
 use super::settings::{MAX_OPERATIONS, Settings};
-use crate::terminal::json::{Json, Members};
+use crate::json::{Json, Members};
 use crate::terminal::output::pluralize;
 
 /// The reported latency percentiles, as (label, rank in thousandths).

@@ -10,7 +10,7 @@ use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::settings::parse_on_off;
 use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 
-use crate::net::process;
+use crate::local_node;
 use crate::net::status::loopback_cluster;
 use crate::terminal::options::{Arguments, parse_integer};
 use crate::terminal::output::Failure;
@@ -53,15 +53,15 @@ impl ClusterConfig {
         let node_flags = collect_node_flags(arguments);
 
         // Validate the nodes' settings here, so that an error is reported once instead of by every node.
-        let first_node_arguments = process::node_arguments(&cluster, NodeId(1), &data_dir, &node_flags);
-        let node_settings = process::parse_node_settings("cluster", &first_node_arguments)?;
+        let first_node_arguments = local_node::node_arguments(&cluster, NodeId(1), &data_dir, &node_flags);
+        let node_settings = local_node::parse_node_settings("cluster", &first_node_arguments)?;
 
         Ok(ClusterConfig { cluster, data_dir, node_flags, allows_faults: node_settings.faults, colors, shows_marks })
     }
 
     /// Returns the command-line arguments of the process for `node`.
     pub fn node_arguments(&self, node: NodeId) -> Vec<String> {
-        process::node_arguments(&self.cluster, node, &self.data_dir, &self.node_flags)
+        local_node::node_arguments(&self.cluster, node, &self.data_dir, &self.node_flags)
     }
 
     /// Fails if a node's port is already in use. Called before any node starts.

@@ -21,8 +21,8 @@ use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
 use crate::commands::watch::LiveRows;
-use crate::net::feed::WatchedLine;
-use crate::net::throttle::{self, Throttle};
+use crate::log_output::feed::WatchedLine;
+use crate::log_output::throttle::{self, Throttle};
 use crate::terminal::output::{Failure, print_raw, repeat_on_terminal};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};

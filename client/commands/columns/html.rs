@@ -8,9 +8,9 @@ use raft_lab::verify::logs::{Logs, check_properties};
 
 use super::table::{Row, Table};
 use crate::commands::verify::verdict::{Outcome, judge_run};
+use crate::json::{Json, members};
 use crate::page::{self, browser};
 use crate::terminal::file::{OutputFileKind, OutputWriter};
-use crate::terminal::json::{Json, members};
 use crate::terminal::output::{Failure, pluralize, print_line};
 
 const HTML_FILE: OutputFileKind = OutputFileKind {

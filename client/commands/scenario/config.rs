@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use raft_lab::settings::Settings;
 
-use crate::net::process::parse_node_settings;
+use crate::local_node::parse_node_settings;
 use crate::stories::scenario::runnable_story::RunnableStory;
 use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;

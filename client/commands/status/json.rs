@@ -12,8 +12,8 @@ use raft_lab::types::Index;
 use raft_lab::wire::client::NodeStatus;
 
 use super::table::{connected_peer_count, lag, max_commit_index};
+use crate::json::Json;
 use crate::net::status::PolledNode;
-use crate::terminal::json::Json;
 
 /// The name and the value of a field of a JSON object.
 type Field = (&'static str, Json);

@@ -6,20 +6,22 @@
 //! Each node is described by a [`PolledNode`], which holds its status or the reason why it has not answered, and the
 //! `details` that further requests provide.
 
+mod diagnosis;
 mod json;
 mod notes;
+mod setup_mistakes;
 mod table;
 mod trust;
 
 use raft_lab::wire::client::NodeStatus;
 
-use crate::commands::diagnosis::{AbsentNodes, find_commit_problem};
-use crate::commands::setup_mistakes::describe_cluster_mismatch;
 use crate::net::advice::{UnreachableNodes, heal_hint, join_sentences, majority_help, specific_help};
 use crate::net::connection::is_other_service;
 use crate::net::status::{PolledNode, node_failures, poll_all, statuses_of};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ignore_closed_output, print_raw, print_report};
+use diagnosis::{AbsentNodes, find_commit_problem};
+use setup_mistakes::describe_cluster_mismatch;
 
 pub const COMMAND: Command = Command {
     usage: "status [--json]",

@@ -16,8 +16,8 @@ use raft_lab::types::NodeId;
 use super::heartbeats::HeartbeatGroup;
 use super::rows::{RowBuilder, WatchRow};
 use super::story_faults::{FaultGroup, parse_fault};
+use crate::log_output::feed::WatchedLine;
 use crate::net::faults::join_nodes;
-use crate::net::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::{display_width, wrap};
 

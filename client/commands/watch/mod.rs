@@ -22,8 +22,8 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use raft_lab::event::{Event, order};
 use raft_lab::settings::cluster::Cluster;
 
-use crate::net::batches::Batches;
-use crate::net::feed::{self, BacklogAs, FeedItem, WatchedLine};
+use crate::log_output::batches::Batches;
+use crate::log_output::feed::{self, BacklogAs, FeedItem, WatchedLine};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::Failure;
 use crate::terminal::{palette, width};

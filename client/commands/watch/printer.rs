@@ -12,8 +12,8 @@ use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::types::NodeId;
 
 use super::live_rows::LiveRows;
-use crate::net::feed::{self, FeedItem, WatchedLine};
-use crate::net::throttle::{self, Throttle};
+use crate::log_output::feed::{self, FeedItem, WatchedLine};
+use crate::log_output::throttle::{self, Throttle};
 use crate::terminal::output::{Failure, print_stderr};
 use crate::terminal::screen::Screen;
 

@@ -23,9 +23,9 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 
+use crate::log_output::feed::{self, BacklogAs, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLine};
 use crate::net::connection::Connection;
-use crate::net::feed::{self, BacklogAs, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLine};
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
 
 /// A node that has restarted itself says so among its first lines. This many lines are searched for that notice.

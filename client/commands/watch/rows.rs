@@ -14,7 +14,7 @@ use super::heartbeats::HeartbeatGroup;
 use super::merge::{can_share_row, is_same_term_change, merge_consecutive};
 use super::story_faults::{FaultGroup, PausedTimers, is_story_fault, is_story_start};
 use super::uncommitted::UncommittedEntries;
-use crate::net::feed::WatchedLine;
+use crate::log_output::feed::WatchedLine;
 
 #[derive(Debug)]
 pub enum WatchRow {

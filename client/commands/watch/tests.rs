@@ -3,7 +3,7 @@
 
 use super::election::find_last_election_start;
 use super::live_rows::LiveRows;
-use crate::net::feed::WatchedLine;
+use crate::log_output::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::display_width;
 

@@ -19,7 +19,7 @@ use crate::exam::student::network::Network;
 use crate::exam::student::output::OutputReader;
 use crate::exam::student::processes::{Processes, Python};
 use crate::exam::student::source::read_source;
-use crate::net::console::{self, ConsoleCommand};
+use crate::os::console::{self, ConsoleCommand};
 use crate::server::{self, ClusterPage};
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print, print_raw, repeat_on_terminal};

@@ -13,8 +13,8 @@ use crate::exam::student::network::Network;
 use crate::exam::student::page_writer::{PageWriter, verdict_json};
 use crate::exam::student::rules::Violation;
 use crate::exam::student::source::read_source;
+use crate::json::Json;
 use crate::page::tape::Tape;
-use crate::terminal::json::Json;
 use crate::terminal::output::{Failure, print};
 
 /// The number of page updates between two checks for violations.

@@ -9,9 +9,9 @@ use raft_lab::text::plain;
 use super::checks::CheckOutcome;
 use super::report::replay_command;
 use super::result::{CheckError, CheckFailure};
+use crate::json::Json;
 use crate::page::browser;
 use crate::terminal::file::OutputFileKind;
-use crate::terminal::json::Json;
 use crate::terminal::output::Failure;
 
 /// Opening a file through this refuses to overwrite an existing file that is not such a page.

@@ -19,7 +19,7 @@ use super::result::{CheckError, CheckFailure, inconclusive};
 use super::story;
 use crate::exam::student::processes::Python;
 use crate::exam::student::world::player::StudentPlayer;
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::output::{Failure, ProgressLine};
 
 /// The number of threads is capped because each keeps up to 20 files open, and the OS limit may be as low as 256.

@@ -9,7 +9,7 @@ use super::problem::{Cause, Explanation, Problem};
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::{EvidenceLine, NO_REMARK};
 use crate::exam::student::world::StoryError;
-use crate::terminal::json::Json;
+use crate::json::Json;
 
 const MAX_EVIDENCE_CALLS: usize = 4;
 

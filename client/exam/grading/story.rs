@@ -24,7 +24,7 @@ use crate::exam::student::history::LineRef;
 use crate::exam::student::page_writer::{PageWriter, verdict_json};
 use crate::exam::student::rules::{EvidenceLine, NO_REMARK, Violation};
 use crate::exam::student::world::player::StudentPlayer;
-use crate::terminal::json::{Json, members};
+use crate::json::{Json, members};
 
 /// Removes lines that the story does not need to reproduce the failure. Works backwards from the last line, and stops
 /// at `deadline`.

@@ -21,7 +21,7 @@ use super::history::{
 use super::http_message::HttpMessage;
 use super::stopwatch::Stopwatch;
 use super::traceback::PrintedException;
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::output::Failure;
 
 /// The port on which the assignment requires each node to listen.

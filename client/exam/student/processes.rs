@@ -22,8 +22,8 @@ use super::history::{NodeState, RunEvent};
 use super::network::Network;
 use super::output::OutputReader;
 use crate::exam::student::source::read_source;
-use crate::net::temp_dir::TempDir;
-use crate::net::thread::{spawn_error, start_thread};
+use crate::os::temp_dir::TempDir;
+use crate::os::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
 
 /// The contents of `sitecustomize.py`, which Python runs before the student's file. It loads `lab_network.py`, which

@@ -15,7 +15,7 @@ use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 
 use crate::net::connection::{Connection, is_local_error, local_error};
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::{Failure, print_stderr};
 

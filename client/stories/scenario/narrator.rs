@@ -18,7 +18,7 @@ use raft_lab::event::EventKind;
 use raft_lab::stdio;
 use raft_lab::text::{cut, escape_controls};
 
-use crate::net::feed::WatchedLine;
+use crate::log_output::feed::WatchedLine;
 use crate::terminal::output::{Failure, ignore_closed_output, print_raw};
 use crate::terminal::palette;
 use crate::terminal::width::{terminal_width, wrap};

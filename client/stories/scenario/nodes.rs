@@ -12,10 +12,10 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
-use crate::net::feed::{BacklogAs, FeedItem, watch_nodes};
-use crate::net::process::{Process, node_arguments};
+use crate::local_node::{Process, node_arguments};
+use crate::log_output::feed::{BacklogAs, FeedItem, watch_nodes};
 use crate::net::status::{PolledNode, loopback_cluster, poll_all, statuses_of};
-use crate::net::temp_dir::TempDir;
+use crate::os::temp_dir::TempDir;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use raft_lab::event::{Event, EventKind};
 use raft_lab::types::NodeId;
 
-use crate::net::feed::WatchedLine;
+use crate::log_output::feed::WatchedLine;
 
 /// The source of the lines that record a reply to a client request. No node has the id 0.
 pub const CLIENT_ID: NodeId = NodeId(0);

@@ -19,10 +19,10 @@ use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
 use super::harness::{Harness, REQUEST_TIMEOUT, ScenarioResult};
 use super::received_lines::CLIENT_ID;
+use crate::log_output::feed::{FeedItem, WatchedLine};
 use crate::net::connection::Connection;
-use crate::net::feed::{FeedItem, WatchedLine};
 use crate::net::pages::ResponsePage;
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 
 /// Sends a write to the node, and waits until the node appends the entry or replies. The wait is needed because the
 /// story's next command may depend on the entry. `instruction` is the story command that asks for the write.

@@ -21,10 +21,10 @@ use raft_lab::types::NodeId;
 
 use super::{CANDIDATE, FOLLOWER, LEADER, PageWriter, RepeatKind};
 use crate::exam::student::history::{Caller, LineRef, RecordedCall};
+use crate::json::members;
 use crate::page::causes::{append_request_key, cause_key};
 use crate::page::details::millis_of_day;
 use crate::page::note::{self, WriteState};
-use crate::terminal::json::members;
 
 /// The maximum length of [`PageWriter::appended_strings`].
 const MAX_TRACKED_STRINGS: usize = 100;

@@ -15,8 +15,8 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 
 use crate::exam::student::processes::{NO_PROXY_SETTING, Python, is_required_env_var};
-use crate::net::temp_dir::TempDir;
-use crate::net::thread::spawn_error;
+use crate::os::temp_dir::TempDir;
+use crate::os::thread::spawn_error;
 use crate::terminal::output::Failure;
 
 /// Turns each file name, such as `"node.py"`, into a pair: `("held/node.py", include_str!("../held/node.py"))`.

@@ -20,10 +20,10 @@ use crate::exam::student::history::History;
 use crate::exam::student::page_writer::verdict_json;
 use crate::exam::student::processes::Python;
 use crate::exam::student::rules::Violation;
+use crate::json::{Json, members};
 use crate::page::line::TapeLine;
 use crate::page::play::{self, Player, StudentFile, claim_line, story_line};
 use crate::stories;
-use crate::terminal::json::{Json, members};
 use crate::terminal::output::Failure;
 
 /// Checking a claim scans the whole trace. For the run-time limit, this many lines cost as much as one turn of a

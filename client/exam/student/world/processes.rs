@@ -12,7 +12,7 @@ use super::{MAIN_PROCESS, StoryError, TICK_SECONDS, VirtualTimeNode, World, roun
 use crate::exam::student::history::{NodeState, RunEvent};
 use crate::exam::student::source::read_source;
 use crate::exam::student::virtual_time_output::VirtualTimeOutput;
-use crate::net::thread::spawn_error;
+use crate::os::thread::spawn_error;
 
 /// The delay between the starts of two nodes. It imitates containers, which never start simultaneously. The value is
 /// not a multiple of 50 ms, so nodes that sleep for 50 ms in a loop wake up at different times.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use raft_lab::stdio;
 use raft_lab::types::NodeId;
 
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::output::Failure;
 use crate::terminal::screen::in_background;
 

@@ -1,4 +1,4 @@
-//! Relates a node's backlog (see `feed.rs`) to the lines that the client wants or has already received.
+//! Relates a node's backlog (see `feed/mod.rs`) to the lines that the client wants or has already received.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

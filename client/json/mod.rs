@@ -58,7 +58,7 @@ pub type Members = Vec<(&'static str, Json)>;
 /// `vec![("node", Json::from(1)), ("up", Json::from(true))]`. A trailing comma is allowed.
 macro_rules! members {
     ($($name:ident: $value:expr),* $(,)?) => {
-        vec![$((stringify!($name), $crate::terminal::json::Json::from($value))),*]
+        vec![$((stringify!($name), $crate::json::Json::from($value))),*]
     };
 }
 pub(crate) use members;

@@ -27,7 +27,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
 use crate::net::connection::Connection;
-use crate::net::thread::start_thread;
+use crate::os::thread::start_thread;
 use crate::terminal::options::DEFAULT_TIMEOUT;
 use crate::terminal::output::{Failure, pluralize};
 use backlog::{count_lines_between, count_old_lines};

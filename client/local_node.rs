@@ -15,8 +15,8 @@ use raft_lab::settings::{self, CliAction, Settings};
 use raft_lab::types::NodeId;
 use raft_lab::wire::MAX_LINE_BYTES;
 
-use crate::net::feed::{FeedItem, WatchedLine};
-use crate::net::thread::{spawn_error, start_thread};
+use crate::log_output::feed::{FeedItem, WatchedLine};
+use crate::os::thread::{spawn_error, start_thread};
 use crate::terminal::output::Failure;
 
 /// The exit code of a node that simulates a crash on request (the injected fault `crash`).

@@ -18,7 +18,7 @@ use raft_lab::program::current_exe_command;
 use raft_lab::stdio;
 use raft_lab::text::random::Random;
 
-use crate::net::thread::spawn_error;
+use crate::os::thread::spawn_error;
 use crate::terminal::output::{Failure, print_line, print_raw};
 
 /// The command-line argument that makes this program run as the cleanup process.

@@ -26,12 +26,12 @@ use raft_lab::wire::fault::Fault;
 use super::history::{History, LineRef, RunEvent};
 use super::node_clocks::NodeClocks;
 use super::rules::Violation;
+use crate::json::{Json, Members, members};
 use crate::page::causes::{cause_key, fault_cause_keys};
 use crate::page::details::millis_of_day;
 use crate::page::event_kinds::fault_members;
 use crate::page::line::{Lane, TapeLine};
 use crate::page::note;
-use crate::terminal::json::{Json, Members, members};
 
 /// Identical calls from one node within this many seconds are shown as one line. For example, the heartbeats to both
 /// followers are merged.

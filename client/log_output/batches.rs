@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use raft_lab::event::{EventKind, PeerState};
 use raft_lab::types::NodeId;
 
-use crate::net::feed::{FeedItem, WatchedLine, receive_batch};
+use crate::log_output::feed::{FeedItem, WatchedLine, receive_batch};
 
 /// The maximum time that a batch waits for backlogs. This client may be unable to reach a running node.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
