@@ -2,7 +2,7 @@
 //!
 //! `election.rs` and `replication.rs` quote each rule of the figure, and call these functions for its conditions. A
 //! real node uses [`Paper`]. The functions are trait methods so that an exercise (`tools/play/bugs.rs`) or a test
-//! (`tests/simulation/bugs.rs`) can replace one with a wrong version.
+//! (`tests/simulation/bugs/mod.rs`) can replace one with a wrong version.
 //!
 //! An [`EntryId`] is the index and the term of a log entry. "Extension" marks what is not in the paper.
 

@@ -54,7 +54,7 @@ fn peers_set_the_addresses_and_the_listen_port() {
     );
 }
 
-/// Invalid values of single settings are tested in tests/nodes/settings.rs.
+/// Invalid values of single settings are tested in tests/nodes/node/settings.rs.
 #[test]
 fn inconsistent_settings_are_rejected() {
     for (args, error) in [

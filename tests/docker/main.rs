@@ -3,7 +3,7 @@
 //!
 //! `cluster.rs` starts the cluster. `readme.rs` runs the commands of README.md, and `data.rs` those of
 //! client/docs/data.md. `image.rs` checks the build. Set `COMPOSE=docker-compose` to use Compose 1. Do not run the
-//! browser tests at the same time; `tests/nodes/page.rs` says why.
+//! browser tests at the same time; `tests/nodes/page/mod.rs` says why.
 //!
 //! Besides the nodes, Compose starts three containers. `client` runs a demo and exits, `web` serves HTTP, and `lab`
 //! stays up so that client commands can be executed in it.

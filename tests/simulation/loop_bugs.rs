@@ -1,4 +1,4 @@
-//! Implements the deliberate bugs that are tagged "Node I/O" in `bugs.rs`. A `Mutant` names one such bug.
+//! Implements the deliberate bugs that are tagged "Node I/O" in `bugs/mod.rs`. A `Mutant` names one such bug.
 //!
 //! The simulation records the I/O operations of each iteration of a node's main loop, and performs them afterwards.
 //! These bugs edit the recorded operations in between, so the production loop needs no test hooks.

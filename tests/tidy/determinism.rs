@@ -64,6 +64,6 @@ fn core_modules_have_no_test_only_code() {
     fail_if_any(
         errors,
         "These files use cfg(test). Move the decision into a rule in src/raft/rules.rs or src/trust/rules.rs, and \
-         override that rule in tests/simulation/bugs.rs.",
+         override that rule in tests/simulation/bugs/mod.rs.",
     );
 }

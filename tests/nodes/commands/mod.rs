@@ -1,13 +1,16 @@
-//! Tests the client's subcommands in `client/commands`. The tests of `client exam` are in `tests/nodes/exam.rs`, and
-//! those of `client web` are in `tests/nodes/server.rs`.
+//! Tests the client's subcommands in `client/commands`. The tests of `client exam` are in `tests/nodes/exam`, and
+//! those of `client web` are in `tests/nodes/server`.
 
 mod advice;
 mod bench;
+mod client_with_mocks;
 mod closed_output;
 mod cluster;
 mod columns;
 mod fault;
 mod keys;
+mod local_reads;
+mod long_lived;
 mod new_user;
 #[cfg(unix)]
 mod nonblocking;
@@ -16,6 +19,8 @@ mod play;
 mod quoted;
 mod resume;
 mod scenario;
+mod setup_mistakes;
+mod slow_link;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;
 #[cfg(unix)]

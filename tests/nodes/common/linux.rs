@@ -39,7 +39,8 @@ pub fn preload_library(dir: &'static str) -> String {
 /// Compiles the library and opens it. Deletes its path, so that no file is left behind. The open file remains readable.
 fn build_library(dir: &str) -> File {
     let source = format!("{}/tests/nodes/{dir}/preload.rs", env!("CARGO_MANIFEST_DIR"));
-    let library = format!("{}/{dir}-{}.so", env!("CARGO_TARGET_TMPDIR"), std::process::id());
+    let name = dir.replace('/', "-");
+    let library = format!("{}/{name}-{}.so", env!("CARGO_TARGET_TMPDIR"), std::process::id());
     let status =
         Command::new("rustc").args(["--edition=2024", "--crate-type=cdylib", &source, "-o", &library]).status();
     assert!(status.is_ok_and(|status| status.success()), "rustc cannot build {source}");

@@ -1,7 +1,7 @@
 //! A library for `LD_PRELOAD` that imitates behaviours of Windows and macOS on Linux, and rare results of system calls.
 //! `$IMITATE` is a comma-separated list of the behaviours to enable, such as `windows,slow-refusal`.
 //!
-//! The library needs unsafe code, which Cargo.toml forbids, so `other_systems.rs` compiles it directly with `rustc`.
+//! The library needs unsafe code, which Cargo.toml forbids, so `common/linux.rs` compiles it directly with `rustc`.
 
 use std::ffi::{CStr, c_char, c_long, c_void};
 use std::path::Path;

@@ -7,7 +7,7 @@ use std::io::Write;
 
 use super::*;
 use crate::common::client_harness::run_client;
-use crate::output_under_load::append_items;
+use crate::load::output_under_load::append_items;
 
 const ESCAPE: &str = "\u{e00c}";
 

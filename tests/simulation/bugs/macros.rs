@@ -1,4 +1,4 @@
-//! The macros behind the list in `bugs.rs`. They keep each mutant's name, comment and wrong rule in one place.
+//! The macros behind the list in `bugs/mod.rs`. They keep each mutant's name, comment and wrong rule in one place.
 //!
 //! For example, `mutants! { Lazy { fn wins(..) {..} } }` expands to:
 //!

@@ -3,7 +3,7 @@
 //!
 //! A writer appends *lines* of generated text. The production queue [`Changes`] numbers them within a *session*, so
 //! that the cluster can recognise a line that is sent again. The client's `route` is the production code that chooses a
-//! node and retries. `production_client.rs` performs its I/O, and calls the methods of [`World`] below.
+//! node and retries. `production_client/mod.rs` performs its I/O, and calls the methods of [`World`] below.
 
 use super::current_log::{CurrentLog, Line};
 use super::outcomes::CommandProgress;

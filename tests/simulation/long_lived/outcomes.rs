@@ -5,7 +5,7 @@
 //! exit with an error instead of continuing after the gap, unless it is a writer that cannot detect the loss. Without a
 //! restore, it must report no loss.
 //!
-//! A writer numbers its lines within a *session*. The first argument of `fail` names the check (`long_lived.rs`).
+//! A writer numbers its lines within a *session*. The first argument of `fail` names the check (`long_lived/mod.rs`).
 
 use super::command::{CommandOutcome, InputLines, InputSession, LongRunningCommand, Task, is_session_refusal};
 use super::current_log::{CurrentLog, Line};

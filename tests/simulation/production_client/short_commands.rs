@@ -35,7 +35,8 @@ impl World {
         let is_batch = chance_per_mille(&mut self.rng, 300);
         let write_count = if is_batch { 8 } else { 1 };
         for _ in 0..write_count {
-            // Start each written string with "caller N", so that it differs from the strings that `workload.rs` writes.
+            // Start each written string with "caller N", so that it differs from the strings that `workload/mod.rs`
+            // writes.
             let text_prefix = format!("caller {client_index}");
             // The production code adds its own *session*, which lets the cluster recognise a write that is sent again.
             let session = None;

@@ -1,7 +1,7 @@
 //! A library for `LD_PRELOAD` that delays each `fdatasync`. `$SLOW_SYNC` is the path of a file that contains the delay
 //! in milliseconds.
 //!
-//! The library needs unsafe code, which Cargo.toml forbids, so `slow_disk.rs` compiles it directly with `rustc`.
+//! The library needs unsafe code, which Cargo.toml forbids, so `common/linux.rs` compiles it directly with `rustc`.
 
 unsafe extern "C" {
     fn fsync(fd: i32) -> i32;

@@ -45,8 +45,8 @@ use crate::common::prerequisites::require_program;
 use crate::common::sample::{sample_unless_full, test_seed};
 use crate::common::{TempDir, binary_path};
 
-const REFERENCE_NODE: &str = include_str!("exam/good.py");
-const VARIANT_DEFINITIONS: &str = include_str!("exam/changes.txt");
+const REFERENCE_NODE: &str = include_str!("good.py");
+const VARIANT_DEFINITIONS: &str = include_str!("changes.txt");
 
 /// The number of exams that run at the same time.
 const PARALLEL_EXAMS: usize = 2;

@@ -4,8 +4,8 @@
 use std::fs;
 use std::process::Stdio;
 
+use super::missing_entry::{commit_on_all_nodes, kill_all};
 use crate::common::{TempDir, TestCluster, client_harness, copy_dir, free_port};
-use crate::missing_entry::{commit_on_all_nodes, kill_all};
 
 const TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "600-1000"), ("HEARTBEAT_INTERVAL_MS", "100")];
 

@@ -1,6 +1,6 @@
 //! Backward-compatibility tests: the machine-readable interfaces of past releases must keep working. These are the
 //! commands, flags and exit codes (`programs`), the HTTP routes and JSON fields (`http`), the lines of the protocol
-//! (`line_protocol`), the Docker files (`compose`) and the library's old paths (`library`).
+//! (`line_protocol`), the Docker files (`compose`), the library's old paths (`library`) and stored data (`released`).
 //!
 //! Most submodules test the interfaces as released in commit cbf6e5b. `later_additions` tests the interfaces added by
 //! commit 4624594. `stories` tests the script format of `client play`, which was released later still.
@@ -14,6 +14,7 @@ mod later_additions;
 mod library;
 mod line_protocol;
 mod programs;
+mod released;
 mod stories;
 mod versions;
 

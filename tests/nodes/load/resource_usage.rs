@@ -33,7 +33,7 @@ fn concurrent_appends_share_syncs_and_messages() {
 
     const CLIENTS: usize = 64;
     const APPENDS: usize = 50;
-    let slow_disk = crate::slow_disk::SlowDiskCluster::start();
+    let slow_disk = crate::storage::slow_disk::SlowDiskCluster::start();
     slow_disk.set_sync_delay_ms(20);
     let (cluster, leader) = (&slow_disk.nodes, slow_disk.leader);
     let before = statuses(cluster);

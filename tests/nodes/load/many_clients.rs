@@ -15,7 +15,7 @@ use crate::common::{
     Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, as_user, client_harness, copy_program, proc_status_value,
     replace_program, unprivileged_user, with_resource_limit,
 };
-use crate::lab_client::{SET_5_CALL, read_rpc_response};
+use crate::node::lab_client::{SET_5_CALL, read_rpc_response};
 
 /// The first line of a peer connection. A test sends it to pose as node 3.
 const NODE_3_HANDSHAKE: &str = "hello node_3 of 3 disk=0000000000000003";

@@ -1,5 +1,5 @@
-//! Runs the production client logic against a simulated cluster, so that `slow.rs` and `long_lived.rs` can test how it
-//! copes with delays and faults.
+//! Runs the production client logic against a simulated cluster, so that `slow.rs` and `long_lived/mod.rs` can test how
+//! it copes with delays and faults.
 //!
 //! The production type [`Route`] chooses the node, the timeouts and the retries, but does no I/O. This file performs
 //! the steps that it asks for, on simulated connections. A request goes like this:
@@ -248,7 +248,7 @@ impl World {
             }
 
             // `tick` lets `Route` notice that the client process was suspended, so that this time does not count
-            // towards the timeout. A *mutant* is a deliberate bug, which shows that the checks work (`bugs.rs`).
+            // towards the timeout. A *mutant* is a deliberate bug, which shows that the checks work (`bugs/mod.rs`).
             if self.mutant != Some(Mutant::SuspendedTimeCounts) {
                 client.route.tick(to_production_time(self.now));
             }

@@ -97,7 +97,7 @@ fn single_file_page_works_offline_and_matches_client() {
     assert_eq!(browser.console_errors(), [""; 0]);
     assert_eq!(browser.eval("performance.getEntriesByType('resource').length"), "0");
 
-    crate::page::variables::assert_next_index_goes_back(&browser);
+    super::variables::assert_next_index_goes_back(&browser);
 
     // Solve a puzzle. The page must remember the result, even though it was opened from a `file://` URL.
     browser.run_script("location.hash = '#nobody-wins'");

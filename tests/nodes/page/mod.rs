@@ -3,7 +3,7 @@
 //!
 //! This file tests live runs, earlier states, a lost connection and accessibility: contrast, keyboard and screen
 //! reader. The main submodules test the buttons and the step-by-step walkthrough (`live`), stories (`play`), saved runs
-//! (`saved`) and the sentence that explains the state (`why`).
+//! (`saved`), the sentence that explains the state (`why`) and the single-file page (`playground`).
 //!
 //! These tests cannot run at the same time as the Docker tests, because Chromium aborts its requests when a container
 //! starts.
@@ -19,6 +19,8 @@
 
 mod live;
 mod play;
+#[cfg(unix)] // these tests run a bash script
+mod playground;
 mod projector;
 mod recorded_story;
 mod restarts;
@@ -27,7 +29,7 @@ mod stability;
 #[cfg(all(feature = "exam", unix))] // these tests run students' Python nodes, which is not supported on Windows
 mod student;
 mod truth;
-pub mod variables;
+mod variables;
 mod why;
 
 use std::io::{BufRead, BufReader};
@@ -118,7 +120,7 @@ fn assert_readable_contrast(browser: &Browser) {
     for dark in [false, true] {
         browser.emulate_media_feature("prefers-color-scheme", if dark { "dark" } else { "light" });
         browser.wait_until("document.getAnimations().length === 0");
-        assert_eq!(browser.run_script(include_str!("common/contrast.js")), "", "dark: {dark}");
+        assert_eq!(browser.run_script(include_str!("../common/contrast.js")), "", "dark: {dark}");
     }
 }
 

@@ -1,5 +1,5 @@
 //! Tests how long-running client processes handle four events: the cluster's data is replaced, the client's session
-//! expires, the client is suspended, or a node restarts. `tests/simulation/long_lived.rs` combines these events at
+//! expires, the client is suspended, or a node restarts. `tests/simulation/long_lived/mod.rs` combines these events at
 //! random.
 
 use std::fs;

@@ -21,7 +21,7 @@
 //! 1. Add its name and a comment to the list, with the method of `src/raft/rules.rs` or `src/trust/rules.rs` that it
 //!    replaces. A new method needs a default, which is the correct rule.
 //! 2. If it replaces no method, inject it in one of the places above. The simulator's bugs are in files such as
-//!    `node.rs`, `world.rs` and `production_client.rs`.
+//!    `node.rs`, `world.rs` and `production_client/mod.rs`.
 //! 3. If only a specialised simulation such as `damage.rs` can catch it, select that in `simulation_of`
 //!    (`mutants.rs`).
 //! 4. In `tests/paper.txt`, list it under the rule that it violates.

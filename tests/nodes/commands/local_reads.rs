@@ -7,7 +7,7 @@ use std::process::Output;
 
 use crate::common::web::WebServer;
 use crate::common::{TempDir, TestCluster, client_harness, copy_dir};
-use crate::missing_entry::{commit_on_all_nodes, kill_all};
+use crate::storage::missing_entry::{commit_on_all_nodes, kill_all};
 use raft_lab::event::EventKind;
 
 fn run_client_on(cluster: &TestCluster, arguments: &[&str]) -> Output {

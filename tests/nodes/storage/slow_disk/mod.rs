@@ -30,7 +30,7 @@ impl SlowDiskCluster {
             // Ignore `$PROGRAMS`, which can select another `node` binary. That binary may be linked statically, and
             // `LD_PRELOAD` would then have no effect.
             let mut command = replace_program(env!("CARGO_BIN_EXE_node"), &[], &nodes.node_command(node));
-            command.env("LD_PRELOAD", preload_library("slow_disk")).env("SLOW_SYNC", dir.path().join("millis"));
+            command.env("LD_PRELOAD", preload_library("storage/slow_disk")).env("SLOW_SYNC", dir.path().join("millis"));
             nodes.start_node_with(node, command);
         }
         nodes.start_first_election();
@@ -199,7 +199,7 @@ fn scenario_waits_for_a_long_sync_before_it_checks_a_claim() {
     std::fs::write(dir.path().join("story.txt"), "lab 3\ntimer 1\ndeliver\nnever 1: LEADER\n").unwrap();
 
     let mut command = clean_command(env!("CARGO_BIN_EXE_client"));
-    command.env("LD_PRELOAD", preload_library("slow_disk")).env("SLOW_SYNC", delay_file);
+    command.env("LD_PRELOAD", preload_library("storage/slow_disk")).env("SLOW_SYNC", delay_file);
     let output = command.args(["scenario", "story.txt", "--quiet"]).current_dir(dir.path()).output().unwrap();
     assert!(utf8(&output.stdout).contains("\"never 1: LEADER\": found a matching line"), "{output:?}");
 }

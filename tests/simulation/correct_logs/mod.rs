@@ -25,15 +25,15 @@ use crate::verify::logs::{Hole, LogReader, Logs, Verdict, check_properties};
 
 /// The saved output of correct clusters.
 const SAVED_RUNS: [&str; 6] = [
-    include_str!("../nodes/logs/lab.log"), // Default timers, with kills and pauses.
-    include_str!("../nodes/logs/loopback.log"), // Three nodes on one machine, with kills.
-    include_str!("../nodes/logs/five-nodes.log"), // Five nodes on one machine, with kills.
-    include_str!("../nodes/logs/snapshots.log"), // Nodes that take snapshots.
-    include_str!("../nodes/logs/readmitted.log"), // A node whose disk is replaced.
-    include_str!("../nodes/logs/old-disk-put-back.log"), // A node whose old disk is put back.
+    include_str!("../../nodes/logs/lab.log"), // Default timers, with kills and pauses.
+    include_str!("../../nodes/logs/loopback.log"), // Three nodes on one machine, with kills.
+    include_str!("../../nodes/logs/five-nodes.log"), // Five nodes on one machine, with kills.
+    include_str!("../../nodes/logs/snapshots.log"), // Nodes that take snapshots.
+    include_str!("../../nodes/logs/readmitted.log"), // A node whose disk is replaced.
+    include_str!("../../nodes/logs/old-disk-put-back.log"), // A node whose old disk is put back.
 ];
 /// The output of an old release (commit cbf6e5b). Its lines have no marks.
-const OLD_RELEASE_OUTPUT: &str = include_str!("../nodes/logs/released.log");
+const OLD_RELEASE_OUTPUT: &str = include_str!("../../nodes/logs/released.log");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {

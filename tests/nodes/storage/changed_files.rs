@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::common::{
     SLOW_TIMERS, TempDir, TestCluster, as_user, copy_dir, copy_program, replace_program, unprivileged_user,
 };
-use crate::disk::wait_for_error_exit;
+use crate::storage::disk::wait_for_error_exit;
 
 /// Asserts that the node exits with an error that names `change`, such as "overwritten", and logs the error once.
 #[track_caller]
