@@ -4,14 +4,15 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, ChildStdin, Command, Output, Stdio};
+use std::process::{ChildStdin, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::client_harness::assert_failure;
 use crate::common::{
-    TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, temp_dir_env, wait_at_most,
+    KillOnDrop, TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, temp_dir_env,
+    wait_at_most,
 };
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, prerequisites::require_program};
@@ -20,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running `client cluster`.
 struct ClusterProcess {
-    child: Child,
+    child: KillOnDrop,
     stdin: Option<ChildStdin>,
     line_receiver: Receiver<String>,
     /// The output lines that have been taken from `line_receiver` so far.
@@ -50,7 +51,7 @@ impl ClusterProcess {
         command.args(["cluster", &size_argument, "--base-port", &port_argument, "--election-timeout-ms", "300-600"]);
         command.args(["--heartbeat-interval-ms=100", "--data-dir"]).arg(data_dir.path());
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut child = command.spawn().unwrap();
+        let mut child = KillOnDrop(command.spawn().unwrap());
         let output = BufReader::new(child.stdout.take().unwrap());
         let (sender, line_receiver) = channel();
         thread::spawn(move || output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
@@ -112,13 +113,6 @@ impl ClusterProcess {
         }
         #[cfg(target_os = "linux")]
         wait_for_pids_to_exit(&pids);
-    }
-}
-
-impl Drop for ClusterProcess {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::common::client_harness::{
     run_client, utf8,
 };
 use crate::common::web::WebServer;
-use crate::common::{SLOW_TIMERS, TempDir, TestCluster, copy_dir};
+use crate::common::{KillOnDrop, SLOW_TIMERS, TempDir, TestCluster, copy_dir};
 
 /// A client process that runs in the background. `output` collects both its standard output and its standard error.
 struct BackgroundClient {
-    child: Child,
+    child: KillOnDrop,
     output: Arc<Mutex<String>>,
     readers: Vec<JoinHandle<()>>,
 }
@@ -28,7 +28,8 @@ struct BackgroundClient {
 impl BackgroundClient {
     fn start(cluster: &TestCluster, arguments: &[&str]) -> BackgroundClient {
         let mut command = client_command(&[&cluster.peer_list()], arguments);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child =
+            KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
         let output = Arc::new(Mutex::new(String::new()));
         let streams: [Box<dyn Read + Send>; 2] =
             [Box::new(child.stdout.take().unwrap()), Box::new(child.stderr.take().unwrap())];
@@ -59,12 +60,6 @@ impl BackgroundClient {
         self.readers.drain(..).for_each(|reader| reader.join().unwrap());
         assert_eq!(status.code(), Some(code), "{}", self.output());
         self.output()
-    }
-}
-
-impl Drop for BackgroundClient {
-    fn drop(&mut self) {
-        let _ = (self.child.kill(), self.child.wait());
     }
 }
 

@@ -10,6 +10,7 @@ pub mod browser;
 pub mod checker;
 pub mod client_harness;
 mod connection;
+mod kill_on_drop;
 mod late_lines;
 #[cfg(target_os = "linux")]
 mod linux;
@@ -43,6 +44,7 @@ use std::time::Duration;
 use raft_lab::text::unpoisoned;
 
 pub use connection::{Connection, while_sending_slowly};
+pub use kill_on_drop::KillOnDrop;
 use late_lines::{collect_lines, line_delay_from_env};
 #[cfg(target_os = "linux")]
 pub use linux::{preload_library, proc_status_value, with_resource_limit};

@@ -4,13 +4,13 @@
 
 use std::io::{Read, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::str::Chars;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
 use super::prerequisites::require_program;
-use super::{TEST_TIMEOUT, binary_path, poll, wait_until};
+use super::{KillOnDrop, TEST_TIMEOUT, binary_path, poll, wait_until};
 
 /// A Python script that runs a program in a pseudo-terminal. The first argument is a shell command that sets up the
 /// terminal. The remaining arguments are the program and its arguments.
@@ -38,7 +38,7 @@ pty.spawn(['sh', '-c', script, script_name] + program, read)
 const ESCAPE: char = '\x1b';
 
 pub struct Terminal {
-    child: Child,
+    child: KillOnDrop,
     output: Arc<Mutex<Vec<u8>>>,
 }
 
@@ -64,7 +64,7 @@ impl Terminal {
         command.env("TERM", "xterm").env("NO_COLOR", "1");
         // This variable would override the width of the terminal.
         command.env_remove("COLUMNS");
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
 
         let mut stdout = child.stdout.take().unwrap();
         let output = Arc::new(Mutex::new(Vec::new()));
@@ -131,13 +131,6 @@ impl Terminal {
     pub fn wait_for_exit(&mut self) {
         let status = poll(TEST_TIMEOUT, || self.child.try_wait().unwrap(), Option::is_some);
         assert!(status.is_some(), "the client did not exit:\n{}", self.rows().join("\n"));
-    }
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

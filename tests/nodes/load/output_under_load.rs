@@ -7,7 +7,7 @@
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::ops::Range;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc::sync_channel;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ use crate::common::proxy::Proxy;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
 use crate::common::web::WebServer;
-use crate::common::{Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, wait_until};
+use crate::common::{Connection, KillOnDrop, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, wait_until};
 
 const NO_SNAPSHOTS_SLOW_TIMERS: [(&str, &str); 3] =
     [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
@@ -46,33 +46,16 @@ fn read_lines_lazily(pipe: impl Read + Send + 'static) -> impl Iterator<Item = S
     std::iter::from_fn(move || lines.recv_timeout(deadline.checked_duration_since(Instant::now())?).ok())
 }
 
-/// A running `client watch`, which is killed on drop.
-struct WatchProcess(Child);
-
-impl WatchProcess {
-    fn start(cluster: &TestCluster, output: Stdio) -> WatchProcess {
-        WatchProcess(
-            client_harness::client_command(&[&cluster.peer_list()], &["watch"])
-                .stdout(output)
-                .stderr(Stdio::piped())
-                .spawn()
-                .unwrap(),
-        )
-    }
-
-    /// Kills the process, and returns the number of lines that it has reported as skipped.
-    fn stop_and_count_skipped(mut self) -> usize {
-        let messages = read_lines_lazily(self.0.stderr.take().unwrap());
-        drop(self);
-        messages.filter_map(|line| line.strip_prefix("-- skipped ")?.split(' ').next()?.parse::<usize>().ok()).sum()
-    }
+fn start_watch(cluster: &TestCluster, output: Stdio) -> KillOnDrop {
+    let mut command = client_harness::client_command(&[&cluster.peer_list()], &["watch"]);
+    KillOnDrop(command.stdout(output).stderr(Stdio::piped()).spawn().unwrap())
 }
 
-impl Drop for WatchProcess {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Kills a `client watch` process, and returns the number of lines that it has reported as skipped.
+fn stop_and_count_skipped(mut watch: KillOnDrop) -> usize {
+    let messages = read_lines_lazily(watch.stderr.take().unwrap());
+    drop(watch);
+    messages.filter_map(|line| line.strip_prefix("-- skipped ")?.split(' ').next()?.parse::<usize>().ok()).sum()
 }
 
 /// Returns two lists of item numbers: the items that have their own APPEND line, and the items that have their own
@@ -266,8 +249,8 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     let terminal = Terminal::start(&["--cluster", &cluster.peer_list(), "watch"]);
     let file = cluster.data_dir(1).with_file_name("watch.log");
     let (file_watch, mut pipe_watch) =
-        (WatchProcess::start(&cluster, File::create(&file)?.into()), WatchProcess::start(&cluster, Stdio::piped()));
-    let mut pipe_lines = read_lines_lazily(pipe_watch.0.stdout.take().unwrap());
+        (start_watch(&cluster, File::create(&file)?.into()), start_watch(&cluster, Stdio::piped()));
+    let mut pipe_lines = read_lines_lazily(pipe_watch.stdout.take().unwrap());
     let read_file = || fs::read_to_string(&file).unwrap_or_default();
     // Wait until every watcher is connected to all nodes.
     for node_prefix in (1..=3).map(|node| format!(" node_{node} t")) {
@@ -284,14 +267,14 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     assert_eq!(count_item_lines(std::iter::from_fn(|| event_stream.read_line().ok())), Some(6 * ITEM_COUNT));
     let lines_in_file =
         cluster.wait_until("the file has the last commits", || count_item_lines(read_file().lines().map(String::from)));
-    assert_eq!((lines_in_file, file_watch.stop_and_count_skipped()), (6 * ITEM_COUNT, 0));
+    assert_eq!((lines_in_file, stop_and_count_skipped(file_watch)), (6 * ITEM_COUNT, 0));
     // Act as a slow watcher: start reading the pipe only now, and read at most 4,000 lines per second.
     let received = count_item_lines(pipe_lines.enumerate().map(|(number, line)| {
         thread::sleep(Duration::from_millis(if number % 100 == 0 { 25 } else { 0 }));
         line
     }));
     let received = received.expect("the slow watcher gets the last commits");
-    let skipped = pipe_watch.stop_and_count_skipped();
+    let skipped = stop_and_count_skipped(pipe_watch);
     assert!(skipped > 0 && received + skipped >= 6 * ITEM_COUNT, "{received} lines, {skipped} skipped");
     #[cfg(unix)]
     {
@@ -308,8 +291,8 @@ fn watch_restarted_receives_lines_only_after_a_restart() -> io::Result<()> {
     let mut cluster = TestCluster::start(1);
     let proxy = Proxy::start(cluster.address(1));
     let mut command = client_harness::client_command(&[&proxy.address()], &["watch", "--restarted"]);
-    let mut watch = WatchProcess(command.stdout(Stdio::piped()).spawn()?);
-    let mut lines = read_lines_lazily(watch.0.stdout.take().unwrap());
+    let mut watch = KillOnDrop(command.stdout(Stdio::piped()).spawn()?);
+    let mut lines = read_lines_lazily(watch.stdout.take().unwrap());
     // Follow the client's progress by counting the connections that it closes. It closes one each time it has
     // identified the node's process, and one each time the node becomes unreachable. Each outage therefore adds two.
     let wait_for_closed_connections = |count| {

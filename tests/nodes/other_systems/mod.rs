@@ -8,15 +8,15 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use std::{env, thread};
 
 use crate::common::sample::multibyte_text;
 use crate::common::terminal::Terminal;
 use crate::common::{
-    SLOW_TIMERS, TempDir, TestCluster, VERY_SLOW_TIMERS, clean_command, find_free_port_range, preload_library,
-    replace_program, wait_until,
+    KillOnDrop, SLOW_TIMERS, TempDir, TestCluster, VERY_SLOW_TIMERS, clean_command, find_free_port_range,
+    preload_library, replace_program, wait_until,
 };
 
 struct ImitatedSystem {
@@ -68,14 +68,14 @@ impl ImitatedSystem {
 
 /// The process of the command `client cluster`, which runs a one-node cluster here. Its standard output goes to a file
 /// in the temporary directory.
-struct ClusterProcess(Child, TempDir);
+struct ClusterProcess(KillOnDrop, TempDir);
 
 impl ClusterProcess {
     fn start(mut client: Command) -> ClusterProcess {
         let (dir, port) = (TempDir::new(), find_free_port_range(2));
         client.args(["cluster", "1", &format!("--base-port={port}"), &format!("--http-base={}", port + 1)]);
         client.stdin(Stdio::piped()).stdout(File::create(dir.path().join("output")).unwrap());
-        ClusterProcess(client.spawn().unwrap(), dir)
+        ClusterProcess(KillOnDrop(client.spawn().unwrap()), dir)
     }
 
     fn type_line(&mut self, line: &str) {
@@ -92,13 +92,6 @@ impl ClusterProcess {
         let is_match = |line: &String| line.contains(text) && line.ends_with('\n');
         let lines = wait_until(&format!("a line with {text:?}"), read_lines, |lines| lines.iter().any(is_match));
         lines.into_iter().find(is_match).unwrap().trim_end().to_string()
-    }
-}
-
-impl Drop for ClusterProcess {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 

@@ -228,7 +228,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         let mut child = command.spawn().unwrap();
         child.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
         assert!(child.wait().unwrap().success(), "{story}");
-        let (_replay, url) = ClientProcess::replay(&log);
+        let (_replay, url) = serve_replay(&log);
         browser.open(&url);
         browser.wait_until(&caption_contains(expected_caption));
         assert_contains_in_order(&walkthrough_captions(&browser), expected_steps);

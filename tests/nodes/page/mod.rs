@@ -34,7 +34,7 @@ mod why;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
 use std::{env, fs};
 
@@ -43,7 +43,8 @@ use crate::common::browser::{Browser, file_url};
 use crate::common::proxy::Proxy;
 use crate::common::web::WebServer;
 use crate::common::{
-    SLOW_TIMERS, TempDir, TestCluster, VERY_SLOW_TIMERS, binary_path, clean_command, find_free_port_range, free_port,
+    KillOnDrop, SLOW_TIMERS, TempDir, TestCluster, VERY_SLOW_TIMERS, binary_path, clean_command, find_free_port_range,
+    free_port,
 };
 
 // WebDriver key codes.
@@ -79,39 +80,27 @@ fn open_page_for_cluster(browser: Browser, cluster: TestCluster) -> (TestCluster
     (cluster, web, browser)
 }
 
-/// A running `client` that serves the page. The process is killed on drop.
-struct ClientProcess(Child);
-
-impl ClientProcess {
-    /// Starts the client, and returns it with the URL that it prints.
-    fn start(arguments: &[&str]) -> (ClientProcess, String) {
-        let mut command = clean_command(binary_path("client"));
-        command
-            .env("PATH", env::var_os("PATH").unwrap_or_default())
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-        let url_line = lines.find(|line| line.contains("for a browser: http://"));
-        let url = url_line.and_then(|line| Some(line[line.find("http://")?..].to_string()));
-        // Drain the output, so that the client never blocks on a full pipe.
-        thread::spawn(move || lines.for_each(drop));
-        (ClientProcess(child), url.unwrap())
-    }
-
-    /// Serves the page for a file of saved log output.
-    fn replay(log: &Path) -> (ClientProcess, String) {
-        let port = free_port().to_string();
-        ClientProcess::start(&["web", "--stop-with-stdin", "--http-base", &port, "--replay", log.to_str().unwrap()])
-    }
+/// Starts a client command that serves the page, and returns it with the URL that it prints.
+fn serve_page(arguments: &[&str]) -> (KillOnDrop, String) {
+    let mut command = clean_command(binary_path("client"));
+    command
+        .env("PATH", env::var_os("PATH").unwrap_or_default())
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
+    let mut child = KillOnDrop(command.spawn().unwrap());
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+    let url_line = lines.find(|line| line.contains("for a browser: http://"));
+    let url = url_line.and_then(|line| Some(line[line.find("http://")?..].to_string()));
+    // Drain the output, so that the client never blocks on a full pipe.
+    thread::spawn(move || lines.for_each(drop));
+    (child, url.unwrap())
 }
 
-impl Drop for ClientProcess {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Serves the page for a file of saved log output.
+fn serve_replay(log: &Path) -> (KillOnDrop, String) {
+    let port = free_port().to_string();
+    serve_page(&["web", "--stop-with-stdin", "--http-base", &port, "--replay", log.to_str().unwrap()])
 }
 
 /// Asserts that all text has enough contrast, in both the light and the dark theme.
@@ -335,7 +324,7 @@ fn start_button_restarts_node_or_shows_command() {
     let timer_flags = ["--election-timeout-ms", "1200-2000", "--heartbeat-interval-ms", "150"];
     let port_and_dir_flags =
         ["--base-port", &base_port, "--http-base", &http_port, "--data-dir", data_dir.path().to_str().unwrap()];
-    let (_cluster, url) = ClientProcess::start(&[&["cluster", "3"][..], &timer_flags, &port_and_dir_flags].concat());
+    let (_cluster, url) = serve_page(&[&["cluster", "3"][..], &timer_flags, &port_and_dir_flags].concat());
     browser.open(&url);
     browser.wait_until("Page.fold.leader(Page.run.tape.head) && Page.run.tape.head.nodes.every(n => n.known && n.up)");
     let click_node_2_and = |action| {

@@ -22,8 +22,8 @@ const IN_FLIGHT_AND_LOST_ARROWS: &str =
     "['waiting', 'stub'].map(kind => document.querySelectorAll(`.arrow.${kind}`).length).join()";
 
 /// Starts `client play`, and opens its page with the URL fragment `fragment`.
-pub fn open_story(browser: &Browser, fragment: &str) -> ClientProcess {
-    let (client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
+pub fn open_story(browser: &Browser, fragment: &str) -> KillOnDrop {
+    let (client, url) = serve_page(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url.replace("#start", fragment));
     browser.wait_until("document.querySelector('#ring .node')");
     client
@@ -476,7 +476,7 @@ fn plain_percent_encoded_and_legacy_links_open_same_story() {
     let (dir, port) = (TempDir::new(), free_port().to_string());
     let file = dir.path().join("story.txt");
     fs::write(&file, story).unwrap();
-    let (_client, url) = ClientProcess::start(&["play", "--http-base", &port, file.to_str().unwrap()]);
+    let (_client, url) = serve_page(&["play", "--http-base", &port, file.to_str().unwrap()]);
     let (base_url, link) = url.split_once('#').unwrap();
     assert!(link.ends_with(char::is_alphanumeric), "{link}");
     let percent_encode = |text: &str, escaped_chars: &str| {

@@ -35,7 +35,7 @@ pub const GO_TO_NEXT_PAUSE: &str = "
 #[ignore = "long, needs chromedriver"]
 fn stories_fit_projector_screen_at_each_pause() {
     let browser = Browser::start();
-    let (_client, url) = ClientProcess::start(&["play", "--http-base", &free_port().to_string()]);
+    let (_client, url) = serve_page(&["play", "--http-base", &free_port().to_string()]);
     browser.open(&url);
     browser.wait_until("document.querySelector('#menu a')");
     let story_fragments =

@@ -43,7 +43,7 @@ fn saved_page_and_replay_match_live_run() {
     let lines: Vec<String> = (1..=3).flat_map(|node| cluster.log_lines(node)).collect();
     fs::write(&log, lines.join("\n") + "\n").unwrap();
     drop(web);
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.length > 10 && document.querySelector('#mode').textContent === 'replay'");
     browser.wait_until(
@@ -61,7 +61,7 @@ fn page_reports_multiple_runs_and_disabled_javascript() {
     let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));
     let runs = [include_str!("../logs/lab.log"), include_str!("../../../client/wrong/two-votes.log")];
     fs::write(&log, runs.concat()).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser
         .wait_until("document.querySelector('#verdict .words').textContent.startsWith('2 runs; Violated: one vote')");
@@ -89,7 +89,7 @@ fn time_continues_after_a_night_in_sleep_mode() {
         })
     };
     fs::write(&log, [1, 17, 9, 8].map(heartbeats).concat().concat()).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.length === 8");
     assert_eq!(
@@ -108,7 +108,7 @@ fn page_renders_correctly_with_incomplete_data() {
     let dir = TempDir::new();
     let log = dir.path().join("run.log");
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.length > 10");
     // If commits have the same timestamp, the page must list the leader's commit first. There are four commits of entry
@@ -170,7 +170,7 @@ fn double_vote_highlights_both_conflicting_lines() {
     };
     let conflicting_lines =
         [find_line("VOTE       granted to node_1"), find_line("node_2 t1  CANDIDATE VOTE       received from node_3")];
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("document.querySelector('#verdict').className.includes('bad')");
     browser.wait_until(&caption_contains("node_2 counted 2 of 3 votes"));
@@ -201,7 +201,7 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
     let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));
     // Put two spaces into a string, to check that the page does not collapse whitespace.
     fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", "\"x  x\"")).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.head.nodes.length === 5 && document.querySelector('#logs .cell')");
     for (width, height) in [(1366, 625), (1280, 577), (1024, 650), (390, 740)] {
@@ -253,7 +253,7 @@ fn unresolvable_node_is_shown_as_unreachable_not_down() {
                    12:00:02.000 node_1 t0  FOLLOWER  PEER       node_3 offline: node_3:1: its name does not resolve\n";
     let log = dir.path().join("run.log");
     fs::write(&log, [1, 2, 3].map(start_line).concat() + offline_lines).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.some(line => line.peer === 3)");
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(line => line.peer === 3))");

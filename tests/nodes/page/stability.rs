@@ -186,7 +186,7 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
     let dir = TempDir::new();
     let log = dir.path().join("run.log");
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     let mode_is = |text: &str| format!("document.querySelector('#mode').textContent === '{text}'");
     let (last_timestamp, first_entry) = ("07:52:38.170&node=3", "document.querySelector('#logs .cell')");
     // Each case has the timestamp in the link, a user action while the lines load, and the expected final state.
@@ -279,7 +279,7 @@ fn url_updates_respect_browser_rate_limit() {
     let dir = TempDir::new();
     let log = dir.path().join("run.log");
     fs::write(&log, include_str!("../logs/loopback.log")).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.rows.length > 150 && document.querySelector('#ladder tbody tr')");
     browser.press_keys(&LEFT.repeat(130));

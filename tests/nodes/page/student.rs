@@ -44,7 +44,7 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     let (log, html_file) = (dir.path().join("run.log"), dir.path().join("run.html"));
     // Any log will do here. The replayed page is needed only to save `FAULTY_RUN` as an HTML file.
     fs::write(&log, include_str!("../logs/lab.log")).unwrap();
-    let (_replay, url) = ClientProcess::replay(&log);
+    let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.length > 10");
     browser.run_script(&format!("{FAULTY_RUN} Page.keep.saved(lines, verdict).then(text => {{ Page.file = text; }})"));
@@ -90,8 +90,7 @@ fn page_plays_student_node_and_reruns_story_when_file_changes() {
     let dir = TempDir::new();
     let file = dir.path().join("node_JaneDoe.py");
     fs::write(&file, correct_node).unwrap();
-    let (_client, url) =
-        ClientProcess::start(&["play", &file.display().to_string(), "--http-base", &free_port().to_string()]);
+    let (_client, url) = serve_page(&["play", &file.display().to_string(), "--http-base", &free_port().to_string()]);
     browser.open(&url);
     browser.wait_until("document.querySelector('#about').textContent === 'node_JaneDoe.py'");
     let has_row = |text: &str| {

@@ -61,7 +61,7 @@ fn replay_shows_only_the_values_that_its_lines_determine() {
         lines.retain(|line| omitted_lines.is_none_or(|text| !line.contains(text)));
         fs::write(&log, lines.concat()).unwrap();
 
-        let (_replay, url) = ClientProcess::replay(&log);
+        let (_replay, url) = serve_replay(&log);
         browser.open(&url);
         wait_for_variables(&browser, expected);
     }
