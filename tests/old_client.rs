@@ -1,8 +1,7 @@
 //! Checks backward compatibility: the client of version 0.6.0 must compile and run with the current library. To run it:
 //! `cargo test --test old_client -- --ignored`.
 //!
-//! This covers only the items that this client uses. `tests/nodes/contract/library.rs` covers some that have moved. For
-//! the rest, the release steps in tests/README.md compare the documentation of both versions.
+//! This covers only the items that this client uses. `.ci/library.py` checks the signatures of all released items.
 
 use std::fs;
 use std::path::Path;
