@@ -15,9 +15,9 @@ env:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install --profile minimal --component clippy,rustfmt --target wasm32-wasip1 "$RUSTUP_TOOLCHAIN"
       # Compose 1 imports distutils, which Python 3.12 has only through setuptools.
       - run: sudo apt-get update && sudo apt-get install -y python3-setuptools
@@ -31,8 +31,8 @@ jobs:
       matrix:
         os: [macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install --profile minimal ${{ env.RUSTUP_TOOLCHAIN }}
       - run: cargo test --locked --no-fail-fast
