@@ -1,11 +1,11 @@
-//! Tests that the CI script `.ci/run` lists missing tools, and installs them only with `CI=true`. Every program that
-//! could modify the machine is replaced by a stub that only records its calls.
+//! Tests that the CI script `.ci/run` lists missing tools, installs them only with `CI=true`, and runs the steps that
+//! it is given. Every program that could modify the machine is replaced by a stub.
 #![cfg(target_os = "linux")] // .ci/run is written for Linux
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
-use std::process::Command;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
 
 /// The standard utilities that `.ci/run` needs during its setup step.
 const UNSTUBBED_PROGRAMS: [&str; 10] =
@@ -68,4 +68,83 @@ fn wasm_target_is_required_with_full_flag() {
     let (stdout, _) = run_ci_expecting_setup_failure("false", &["--full"]);
     let mentions_target = |line: &str| line.contains("rustup target add") && line.contains("wasm32-wasip1");
     assert!(stdout.lines().any(mentions_target), "{stdout}");
+}
+
+/// Creates a project with `.ci/run`, in which every program that a step calls reports one passed test. The exception is
+/// `.ci/library.py`, which exits with `library_exit_code`.
+fn project_with_stubbed_steps(name: &str, library_exit_code: u8) -> PathBuf {
+    let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci steps {name}"));
+    let _ = fs::remove_dir_all(&root);
+    fs::create_dir_all(&root).unwrap();
+
+    // A child process writes the files, as above. `rustc` prints a directory, so that the wasm target seems installed.
+    let script = r#"set -e
+        stub() { printf '#!/bin/sh\n%s\n' "$2" >"$1"; }
+        mkdir .ci bin
+        cp "$0/.ci/run" .ci
+        for path in .ci/{setup,lint} bin/{cargo,docker,git,python3,renice,shellcheck}; do
+          stub "$path" 'echo "test result: ok. 1 passed; 0 failed"'
+        done
+        stub bin/rustc 'echo /'
+        stub .ci/library.py "exit $1"
+        chmod +x .ci/* bin/*"#;
+    let mut command = Command::new("bash");
+    command.args(["-c", script, env!("CARGO_MANIFEST_DIR"), &library_exit_code.to_string()]);
+    assert!(command.current_dir(&root).status().unwrap().success());
+    root
+}
+
+fn run_ci(root: &Path, arguments: &[&str]) -> Output {
+    // `.ci/run` stays in the project's directory, so the relative path finds the stubs.
+    let path = format!("bin:{}", std::env::var("PATH").unwrap());
+    Command::new(root.join(".ci/run")).args(arguments).env_clear().env("PATH", path).output().unwrap()
+}
+
+/// Runs `.ci/run`, which must succeed. Returns the names of its steps, sorted, because some run in the background.
+fn steps_run(root: &Path, arguments: &[&str]) -> Vec<String> {
+    let output = run_ci(root, arguments);
+    assert!(output.status.success(), "{output:?}");
+
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let headings = stdout.lines().filter_map(|line| line.strip_prefix("== ")?.split_once(':'));
+    let mut names: Vec<String> = headings.map(|(name, _)| name.to_owned()).collect();
+    names.sort();
+    names
+}
+
+#[test]
+fn only_named_steps_and_what_they_need_are_run() {
+    let root = project_with_stubbed_steps("named", 0);
+    assert_eq!(steps_run(&root, &["format"]), ["format", "setup"]);
+    assert_eq!(steps_run(&root, &["long tests", "docker"]), ["copy", "docker", "image", "long tests", "setup"]);
+    assert_eq!(steps_run(&root, &["--full", "parts"]), ["copy", "parts", "setup"]);
+}
+
+#[test]
+fn unknown_step_is_rejected_with_the_steps_of_a_complete_run() {
+    let root = project_with_stubbed_steps("unknown", 0);
+    for (flags, step_of_other_mode) in [(&[][..], "parts"), (&["--full"], "simulation")] {
+        let all_steps = steps_run(&root, flags);
+        for name in [step_of_other_mode, "prüfung", "", "@"] {
+            let output = run_ci(&root, &[flags, &["format", name]].concat());
+            assert!(output.status.code() == Some(2) && output.stdout.is_empty(), "{output:?}");
+
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert!(stderr.starts_with(&format!("error: no step {name:?}\n")), "{stderr}");
+            let listed = stderr.lines().filter_map(|line| line.strip_prefix("  \"")?.strip_suffix('"'));
+            assert_eq!(listed.collect::<Vec<_>>(), all_steps);
+        }
+    }
+}
+
+#[test]
+fn library_check_fails_the_run_or_is_reported_as_skipped() {
+    let broken = run_ci(&project_with_stubbed_steps("broken", 1), &["repository"]);
+    let stdout = String::from_utf8_lossy(&broken.stdout);
+    assert!(!broken.status.success() && stdout.contains("step \"repository\" failed"), "{stdout}");
+
+    let skipped = run_ci(&project_with_stubbed_steps("skipped", 77), &["repository"]);
+    let stdout = String::from_utf8_lossy(&skipped.stdout);
+    let (_, summary) = stdout.split_once("-- repository: done").expect(&stdout);
+    assert!(skipped.status.success() && summary.contains("not run: the check of the library's"), "{stdout}");
 }
