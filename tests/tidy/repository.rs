@@ -1,5 +1,5 @@
-//! Checks the top level of the repository, its dependencies and build inputs, the length of its files and the names of
-//! its threads.
+//! Checks the top level of the repository, its dependencies and build inputs, the length and place of its files, and
+//! the names of its threads.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -51,6 +51,15 @@ fn files_are_short() {
     }
 
     fail_if_any(errors, "These files are too long. Split each into files with a single responsibility.");
+}
+
+#[test]
+fn modules_with_a_directory_use_mod_rs() {
+    let sources = read_files(&["src", "client", "tests"], &[".rs"]);
+    let dirs: BTreeSet<&str> = sources.keys().filter_map(|path| path.rsplit_once('/')).map(|(dir, _)| dir).collect();
+    let beside_dir = sources.keys().filter(|path| dirs.contains(path.trim_end_matches(".rs")));
+
+    fail_if_any(beside_dir.cloned().collect(), "Move each of these files into its directory, as mod.rs.");
 }
 
 #[test]
