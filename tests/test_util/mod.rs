@@ -1,5 +1,6 @@
 //! Helpers for the unit tests in `src`, to list fixtures, scale the number of random cases, and measure CPU time.
 
+#[cfg(feature = "client")] // most of the manual is in client/docs
 pub mod manual;
 
 use std::path::Path;
