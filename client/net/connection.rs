@@ -183,16 +183,10 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
 }
 
 fn look_up(host_and_port: &str) -> Result<Vec<SocketAddr>, NoAnswer> {
-    if let Ok(socket_addresses) = host_and_port.to_socket_addrs() {
-        return Ok(socket_addresses.collect());
-    }
-
-    // If glibc cannot open its configuration, it reports an unknown name, and only `errno` has the cause.
-    let cause = io::Error::last_os_error();
-    if is_out_of_resources(&cause) {
-        Err(local_error(&cause.to_string()))
-    } else {
-        Err(NoAnswerKind::NoSuchName.into())
+    match host_and_port.to_socket_addrs() {
+        Ok(socket_addresses) => Ok(socket_addresses.collect()),
+        Err(error) if is_out_of_resources(&error) => Err(local_error(&error.to_string())),
+        Err(_) => Err(NoAnswerKind::NoSuchName.into()),
     }
 }
 

@@ -178,6 +178,18 @@ fn nodes_connect_once_their_names_resolve() {
     cluster.wait_for_leader();
 }
 
+/// POSIX defines `errno` after `getaddrinfo` only if the result is `EAI_SYSTEM`.
+#[test]
+fn failed_name_lookup_is_explained_by_its_result() {
+    for (behaviour, reason) in [("stale-errno", "does not resolve"), ("lookup-without-files", "run out of resources")] {
+        let mut client = ImitatedSystem::new(behaviour).client();
+        let output = client.env("CLUSTER", "node.invalid:1234").arg("status").output().unwrap();
+
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(printed.contains(reason), "{behaviour}: {printed}");
+    }
+}
+
 #[test]
 fn ipv6_only_host_name_is_reported() {
     let (system, mut cluster) = (ImitatedSystem::new("ipv6-only"), TestCluster::new_stopped(1, &SLOW_TIMERS));

@@ -13,7 +13,9 @@ const CLOCK_REALTIME: i32 = 0;
 const EACCES: i32 = 13;
 const EAGAIN: i32 = 11;
 const EAI_NONAME: i32 = -2;
+const EAI_SYSTEM: i32 = -11;
 const EINVAL: i32 = 22;
+const EMFILE: i32 = 24;
 const F_GETFL: i32 = 3;
 const LOCK_NB: i32 = 4;
 const LOCK_SH: i32 = 1;
@@ -192,8 +194,16 @@ interpose!(fn clock_gettime(clock: i32, time: *mut [c_long; 2]) -> i32 = |origin
 
 static LOOKUP_COUNT: AtomicUsize = AtomicUsize::new(0);
 
-// Imitates a network in which every host name has only an IPv6 address, or in which the first lookups fail.
+// Imitates a network in which every host name has only an IPv6 address, or in which lookups fail.
 interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *const u8, out: *mut u8) -> i32 = |original| {
+    if imitates("stale-errno") {
+        *__errno_location() = EMFILE;
+        return EAI_NONAME;
+    }
+    if imitates("lookup-without-files") {
+        *__errno_location() = EMFILE;
+        return EAI_SYSTEM;
+    }
     if imitates("late-names") {
         let is_known = LOOKUP_COUNT.fetch_add(1, Relaxed) >= 8;
         return if is_known { original(c"127.0.0.1".as_ptr(), port, hints, out) } else { EAI_NONAME };

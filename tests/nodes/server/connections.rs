@@ -37,33 +37,31 @@ fn node_is_found_if_its_listed_address_is_silent() {
     assert!(web.get(2, "/admin/status").expect_status(200).body.contains(r#""self":"node_2:"#));
 }
 
+/// The node's address is numeric. Without a file descriptor, the error of a name lookup depends on the name service.
 #[test]
 #[cfg(target_os = "linux")] // ulimit -n
 fn lack_of_file_descriptors_is_not_blamed_on_node() {
     let cluster = TestCluster::start(1);
     cluster.append("grüße");
 
-    for host in ["127.0.0.1", "localhost"] {
-        let port = find_free_port_range(1);
-        let node_address = format!("{host}:{}", cluster.address(1).port());
-        let mut shell = clean_command("sh");
-        shell.args(["-c", r#"ulimit -n 16; exec "$0" "$@""#, &binary_path("client"), "--cluster", &node_address]);
-        shell.args(["web", "--stop-with-stdin", "--http-base", &port.to_string()]);
-        let child = shell.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
-        let web = WebServer::from_process(child, port);
+    let port = find_free_port_range(1);
+    let node_address = cluster.address(1).to_string();
+    let mut shell = clean_command("sh");
+    shell.args(["-c", r#"ulimit -n 16; exec "$0" "$@""#, &binary_path("client"), "--cluster", &node_address]);
+    shell.args(["web", "--stop-with-stdin", "--http-base", &port.to_string()]);
+    let child = shell.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+    let web = WebServer::from_process(child, port);
 
-        let connect =
-            || wait_until("the server listens", || TcpStream::connect(web.address(1)), Result::is_ok).unwrap();
-        let page = connect();
-        wait_until("the server watches the node", || get_body(&page, "/page/news"), |body| body.contains("webHeard"));
+    let connect = || wait_until("the server listens", || TcpStream::connect(web.address(1)), Result::is_ok).unwrap();
+    let page = connect();
+    wait_until("the server watches the node", || get_body(&page, "/page/news"), |body| body.contains("webHeard"));
 
-        // The server accepts the first connections, and the later ones use up its file descriptors.
-        let connections: Vec<TcpStream> = (0..20).map(|_| connect()).collect();
-        for (stream, path) in connections.iter().zip(["/admin/status", "/admin/cluster", "/keys/a"]) {
-            let body = wait_until("the request fails", || get_body(stream, path), |body| body.contains(r#""error""#));
-            assert!(body.contains("run out of resources: Too many open files"), "{host}{path}: {body}");
-            assert!(!body.contains("does not answer") && !body.contains(r#""up""#), "{host}{path}: {body}");
-        }
+    // The server accepts the first connections, and the later ones use up its file descriptors.
+    let connections: Vec<TcpStream> = (0..20).map(|_| connect()).collect();
+    for (stream, path) in connections.iter().zip(["/admin/status", "/admin/cluster", "/keys/a"]) {
+        let body = wait_until("the request fails", || get_body(stream, path), |body| body.contains(r#""error""#));
+        assert!(body.contains("run out of resources: Too many open files"), "{path}: {body}");
+        assert!(!body.contains("does not answer") && !body.contains(r#""up""#), "{path}: {body}");
     }
 }
 
