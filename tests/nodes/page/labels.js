@@ -9,10 +9,23 @@ const FAULTS = [
   (lead, from) => ({ cut: from === lead && 'to' }),
 ];
 
-// The box of a text includes the space between lines, so a few pixels do not count.
+// Returns the box of a shape on the screen. The browser's box of a text includes the font's line spacing, which differs
+// between fonts. So a line counts as 1 em high here: 0.8 em above its baseline, and 0.2 em below.
+function boxOf(shape) {
+  const box = shape.getBoundingClientRect();
+  if (shape.tagName !== 'text') return box;
+
+  const em = parseFloat(getComputedStyle(shape).fontSize);
+  const firstBaseline = shape.getStartPositionOfChar(0).y;
+  const lastBaseline = shape.getStartPositionOfChar(shape.getNumberOfChars() - 1).y;
+  const screenY = (y) => new DOMPoint(0, y).matrixTransform(shape.getScreenCTM()).y;
+  return { left: box.left, right: box.right, top: screenY(firstBaseline - 0.8 * em), bottom: screenY(lastBaseline + 0.2 * em) };
+}
+
+// Letters and discs do not fill the corners of their boxes, so a few pixels do not count.
 function touches(...shapes) {
-  const [a, b] = shapes.map((one) => one.getBoundingClientRect());
-  const slack = 4 * svg.getScreenCTM().a;
+  const [a, b] = shapes.map(boxOf);
+  const slack = 3 * svg.getScreenCTM().a;
   return Math.min(a.right, b.right) - Math.max(a.left, b.left) > slack && Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top) > slack;
 }
 
