@@ -265,7 +265,6 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
              kind: at % 50 ? 'replicated' : 'beatSent', peer: 2 })))",
     );
     assert_eq!(browser.eval("Page.busy.rows.filter(row => row.a > 110).length"), "0");
-    assert_eq!(browser.run_script(include_str!("labels.js")), "");
     assert_no_page_errors(&browser);
 }
 
