@@ -131,6 +131,16 @@ fn browser_url(socket: SocketAddr) -> String {
 mod tests {
     use super::*;
 
+    /// A real `bind` would succeed on Linux with the setting `ip_nonlocal_bind`.
+    #[test]
+    fn address_of_another_machine_is_a_usage_error() {
+        let error = io::Error::from(io::ErrorKind::AddrNotAvailable);
+        let failure = bind_failure(&error, "192.0.2.1:8080".parse().unwrap(), NodeId(1), 8080);
+
+        let Failure::Usage(message) = failure else { panic!("{failure:?}") };
+        assert_eq!(message, "--bind: 192.0.2.1 is not an address of this machine");
+    }
+
     #[test]
     fn only_the_ipv4_wildcard_address_becomes_localhost() {
         for (socket, url) in [

@@ -419,7 +419,6 @@ fn usage_error_prints_one_line_and_exits_with_2() {
         (&["--cluster", "a", "status"], &["--cluster: expected host:port, got \"a\""]),
         (&["cluster", "10"], &["cluster: expected a number from 1 to 9, got \"10\""]),
         (&["cluster", "--bind", "x"], &["--bind: expected an address", "\"x\""]),
-        (&["cluster", "--bind", "192.0.2.1"], &["--bind: 192.0.2.1 is not an address of this machine"]),
         (&["cluster", "--pre-vote", "maybe"], &["--pre-vote", "maybe", "on", "off"]),
         (&["cluster", "--election-timeout-ms", "5-1"], &["--election-timeout-ms", "5-1"]),
         (&["demo", "--pause", "x"], &["--pause: expected seconds", "\"x\""]),
