@@ -367,7 +367,7 @@ fn continue_is_sent_only_for_admitted_requests() {
     assert_eq!(statuses(&send_request(&server, pipelined)), ["403", "200"], "no body, so the connection stays open");
 }
 
-fn wait_until(condition: impl Fn() -> bool) {
+fn wait_until(mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
         assert!(Instant::now() < deadline, "timed out waiting for the condition");
@@ -391,6 +391,7 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
         stream.set_nonblocking(false).unwrap();
         has_ended
     };
+    wait_until(|| idle.iter_mut().any(is_closed));
     let open_count = idle.len();
     idle.retain_mut(|stream| !is_closed(stream));
     assert_eq!(idle.len(), open_count - 1);

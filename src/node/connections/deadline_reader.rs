@@ -122,17 +122,17 @@ mod tests {
         let mut reader = DeadlineReader::new(&stream, None);
         reader.limit = None;
         client.write_all(b"one\ntwo")?;
-        assert_eq!(reader.read(&mut buffer)?, 7);
+        reader.read_exact(&mut buffer[..7])?;
         assert!(reader.limit.is_some(), "\"two\" is an incomplete line");
         client.write_all(b"!\n")?;
-        assert_eq!(reader.read(&mut buffer)?, 2);
+        reader.read_exact(&mut buffer[..2])?;
         assert_eq!(reader.limit, None, "there is no deadline between lines");
 
         // This comes last, because on Windows a socket must not be used again after a timeout.
         let mut reader = DeadlineReader::new(&stream, None);
         reader.limit = Some(WaitLimit::new(Duration::from_millis(30)));
         client.write_all(b"begun")?;
-        assert_eq!(reader.read(&mut buffer)?, 5);
+        reader.read_exact(&mut buffer[..5])?;
         assert!(reader.read(&mut buffer).is_err_and(|error| error.kind() != io::ErrorKind::UnexpectedEof));
         Ok(())
     }
@@ -145,7 +145,7 @@ mod tests {
         let mut buffer = [0; 64];
         let mut reader = DeadlineReader::new(&stream, None);
         client.write_all(b"hello\nappend-")?;
-        assert_eq!(reader.read(&mut buffer)?, 13);
+        reader.read_exact(&mut buffer[..13])?;
         reader.switch_to_peer();
         let limit = reader.limit;
         assert!(limit > Some(WaitLimit::new(LINE_TIMEOUT)), "a peer gets more time than a client");
@@ -153,11 +153,11 @@ mod tests {
         let limit = Some(WaitLimit::new(MESSAGE_TIMEOUT / 2));
         reader.limit = limit;
         client.write_all(b"x")?;
-        assert_eq!(reader.read(&mut buffer)?, 1);
+        reader.read_exact(&mut buffer[..1])?;
         assert!(reader.limit <= limit);
         assert_eq!(stream.read_timeout()?, Some(LINE_TIMEOUT), "each single read has a shorter timeout");
         client.write_all(b"x\nnext")?;
-        assert_eq!(reader.read(&mut buffer)?, 6);
+        reader.read_exact(&mut buffer[..6])?;
         assert!(reader.limit > limit, "the next message has its own deadline");
         reader.limit = Some(WaitLimit::new(Duration::ZERO));
         client.write_all(b"x")?;
