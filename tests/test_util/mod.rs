@@ -38,8 +38,20 @@ pub fn cpu_time() -> Duration {
 /// quadratic growth gives 64. Each size is measured three times, and the shortest time counts.
 #[track_caller]
 pub fn assert_linear_time(measure: impl Fn(usize) -> Duration) {
-    let best_time = |size| (0..3).map(|_| measure(size)).min().unwrap_or_default();
+    let best_time = |size| (0..3).map(|_| mean_time(|| measure(size))).min().unwrap_or_default();
     let (small_input_time, large_input_time) = (best_time(1), best_time(8));
     println!("{small_input_time:?}, and {large_input_time:?} for eight times the input");
     assert!(large_input_time < 32 * small_input_time);
+}
+
+/// Repeats a measurement until the times add up to 20 ms, and returns their mean. The clock may advance only every few
+/// milliseconds, so a single short measurement can be zero.
+fn mean_time(measure: impl Fn() -> Duration) -> Duration {
+    let mut total = Duration::ZERO;
+    let mut count = 0;
+    while total < Duration::from_millis(20) && count < 100 {
+        total += measure();
+        count += 1;
+    }
+    total / count
 }
