@@ -41,10 +41,22 @@ pub fn capture_output(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"))
 }
 
+/// Returns a command that inherits none of the variables that docker-compose.yml reads, as in `${MARKS:-on}`.
+fn command_without_settings(program: &str) -> Command {
+    let mut command = Command::new(program);
+    for reference in include_str!("../../docker-compose.yml").split("${").skip(1) {
+        let (name, _) = reference.split_once([':', '}']).expect("a variable ends with a brace");
+        command.env_remove(name);
+    }
+    command
+}
+
 /// Runs a shell command in `dir`, which is absolute or relative to the project root. `$PROJECT_ROOT` is that root.
 pub fn run_in_shell(command: &str, dir: &str) -> Output {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    capture_output(Command::new("sh").args(["-c", command]).env("PROJECT_ROOT", root).current_dir(root.join(dir)))
+    capture_output(
+        command_without_settings("sh").args(["-c", command]).env("PROJECT_ROOT", root).current_dir(root.join(dir)),
+    )
 }
 
 /// Runs a command that must succeed, and returns its standard output.
@@ -80,14 +92,13 @@ fn compose_program() -> String {
 pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
     let compose_words = compose_program();
     let mut compose_words = compose_words.split(' ');
-    let mut command = Command::new(compose_words.next().unwrap_or_default());
+    let mut command = command_without_settings(compose_words.next().unwrap_or_default());
     command.args(compose_words);
     command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-p", PROJECT]);
     if size > 3 {
         command.args(["--profile", "five"]);
     }
     command.args(arguments).env("CLUSTER_SIZE", size.to_string());
-    command.env_remove("ELECTION_TIMEOUT_MS").env_remove("HEARTBEAT_INTERVAL_MS");
     command.env("HTTP_PORTS", format!("{HTTP_BASE_PORT}-{}", HTTP_BASE_PORT + 2));
     command.env("HTTP_PORTS_FIVE", format!("{}-{}", HTTP_BASE_PORT + 3, HTTP_BASE_PORT + 4));
     command

@@ -1,12 +1,12 @@
 //! Tests `client bench`, the load generator, against node processes.
 
 use std::fs;
-use std::process::{Command, Output};
+use std::process::Output;
 
-use crate::common::{TempDir, TestCluster, binary_path};
+use crate::common::{TempDir, TestCluster, binary_path, clean_command};
 
 fn run_bench(addresses: &str, arguments: &[&str]) -> Output {
-    let output = Command::new(binary_path("client"))
+    let output = clean_command(binary_path("client"))
         .args(["--cluster", addresses, "bench"])
         .args(arguments)
         .env("NO_COLOR", "1")
@@ -81,7 +81,7 @@ fn bench_reports_unreachable_cluster() {
 #[test]
 fn bench_notes_a_debug_build_on_standard_error() {
     let arguments = ["--cluster=127.0.0.1:1", "bench", "--clients=1", "--count=1", "--seconds=1"];
-    let output = Command::new(env!("CARGO_BIN_EXE_client")).args(arguments).output().unwrap();
+    let output = clean_command(env!("CARGO_BIN_EXE_client")).args(arguments).output().unwrap();
     assert_eq!(utf8(&output.stderr).contains("this is a debug build"), cfg!(debug_assertions), "{output:?}");
     assert!(!utf8(&output.stdout).contains("debug"), "{output:?}");
 }

@@ -15,7 +15,6 @@ fn run(dir: &TempDir, addresses: &[&str], arguments: &str, input: &str, stdout: 
     let path = dir.path().join("input");
     fs::write(&path, input).unwrap();
     let mut command = client_command(addresses, &Vec::from_iter(arguments.split(' ')));
-    command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
     command.current_dir(dir.path()).stdin(File::open(path).unwrap()).stdout(stdout).output().unwrap()
 }
 

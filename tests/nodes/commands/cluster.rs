@@ -190,7 +190,7 @@ fn cluster_runs_in_background_and_reads_commands_after_fg() {
     const JOB_CONTROL_SCRIPT: &str = "import pty, sys
 pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.argv[1:])";
     require_program("python3");
-    let mut command = Command::new("python3");
+    let mut command = clean_command("python3");
     command.args(["-c", JOB_CONTROL_SCRIPT, &binary_path("client")]);
     let mut cluster = ClusterProcess::start_with(command, 1);
     cluster.wait_for_line(&["candidate -> leader"]);

@@ -2,15 +2,15 @@
 //! events. This file also tests the `--host` flag of `client cluster`.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::common::web::WebServer;
-use crate::common::{TempDir, binary_path, find_free_port_range};
+use crate::common::{TempDir, binary_path, clean_command, find_free_port_range};
 
 /// Starts the client in `dir`. Returns its web server, and the output line that contains the URL.
 fn start_server(dir: &TempDir, arguments: &[&str]) -> (WebServer, String) {
     let base_port = find_free_port_range(1);
-    let mut command = Command::new(binary_path("client"));
+    let mut command = clean_command(binary_path("client"));
     command.current_dir(dir.path()).args(arguments).args(["--http-base", &base_port.to_string()]);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(child.stdout.take().unwrap());
@@ -51,7 +51,7 @@ fn story_file_with_link_like_name_is_read_as_file() {
     let (_web, url_line) = start_server(&dir, &["play", "node.py", "story.lab_20.3"]);
     assert!(url_line.ends_with("/#story.lab_20.3"), "{url_line}");
     // `story.md` is neither an existing file nor a valid link.
-    let mut command = Command::new(binary_path("client"));
+    let mut command = clean_command(binary_path("client"));
     let output = command.current_dir(dir.path()).args(["play", "node.py", "story.md"]).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("cannot be read as a file"), "{output:?}");
 }

@@ -3,12 +3,11 @@
 //! In a terminal, `watch` and `cluster` abbreviate each log line to one row. They omit the line number and checksum,
 //! which start with `#`. Rows that start with `-- ` are the client's own messages, and may have any length.
 
-use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
 use crate::common::terminal::Terminal;
-use crate::common::{TempDir, TestCluster, binary_path, find_free_port_range, send_signal};
+use crate::common::{TempDir, TestCluster, binary_path, clean_command, find_free_port_range, send_signal};
 
 fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
@@ -122,7 +121,7 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     assert!(events.all(|row| row.chars().count() <= 80 && !row.contains('#')), "{rows:#?}");
     let file = rows.iter().find_map(|row| row.strip_prefix("-- full log output, for client verify, in ")).unwrap();
     assert!(fs::read_to_string(file).unwrap().contains("\nclient  | killing node_3\n"));
-    let output = Command::new(binary_path("client")).args(["verify", file]).output().unwrap();
+    let output = clean_command(binary_path("client")).args(["verify", file]).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
     // Accept exit code 3 (incomplete output) too. The client was killed, so the file may contain an event of one node
     // but lack the event of another node that caused it.

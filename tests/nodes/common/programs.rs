@@ -9,8 +9,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// On Windows, a process needs `SystemRoot` to open a socket, and `TEMP` or `TMP` to find the temporary directory. On
-/// Unix, that is `TMPDIR`.
-const SYSTEM_VARIABLES: [&str; 4] = ["SystemRoot", "TEMP", "TMP", "TMPDIR"];
+/// Unix, that is `TMPDIR`. The other three are for finding and starting programs, such as a user's own Python.
+const SYSTEM_VARIABLES: [&str; 7] = ["SystemRoot", "TEMP", "TMP", "TMPDIR", "PATH", "HOME", "LD_LIBRARY_PATH"];
 
 /// Returns the path of the `node` or `client` binary. By default, this is the binary that Cargo built for the tests.
 pub fn binary_path(name: &str) -> String {

@@ -4,13 +4,13 @@
 
 use std::io::{Read, Write};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::str::Chars;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
 use super::prerequisites::require_program;
-use super::{KillOnDrop, TEST_TIMEOUT, binary_path, poll, wait_until};
+use super::{KillOnDrop, TEST_TIMEOUT, binary_path, clean_command, poll, wait_until};
 
 /// A Python script that runs a program in a pseudo-terminal. The first argument is a shell command that sets up the
 /// terminal. The remaining arguments are the program and its arguments.
@@ -58,12 +58,10 @@ impl Terminal {
     pub fn start_with_paths(setup: &str, paths: &[(&str, &Path)], arguments: &[&str]) -> Terminal {
         require_program("python3");
 
-        let mut command = Command::new("python3");
+        let mut command = clean_command("python3");
         command.envs(paths.iter().copied());
         command.args(["-c", PTY_SCRIPT, setup, &binary_path("client")]).args(arguments);
         command.env("TERM", "xterm").env("NO_COLOR", "1");
-        // This variable would override the width of the terminal.
-        command.env_remove("COLUMNS");
         let mut child = KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
 
         let mut stdout = child.stdout.take().unwrap();

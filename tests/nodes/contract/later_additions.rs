@@ -140,7 +140,7 @@ fn exam_prints_csv_table() {
     let dir = TempDir::new();
     fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
     let mut exam = client_command(&["exam", "--only", "starts", "--csv", "-", "node.py"]);
-    exam.env("PATH", std::env::var_os("PATH").unwrap_or_default()).current_dir(dir.path());
+    exam.current_dir(dir.path());
     let table = expect_exit(1, exam, "");
     assert!(table.starts_with("file,starts,ok,findings\r\nnode.py,FAIL,0,") && table.contains("starts: "), "{table}");
 }

@@ -1,17 +1,17 @@
 //! Tests how `client play --check` reads the files that spreadsheets save.
 
 use std::fs;
-use std::process::{Command, Output};
+use std::process::Output;
 
 use super::run_to_completion;
 use crate::common::client_harness::{assert_failure, utf8};
-use crate::common::{TempDir, binary_path};
+use crate::common::{TempDir, binary_path, clean_command};
 
 fn check_list(content: &[u8]) -> Output {
     let dir = TempDir::new();
     let file = dir.path().join("group ä.csv");
     fs::write(&file, content).unwrap();
-    run_to_completion(Command::new(binary_path("client")).args(["play", "--csv", "--check"]).arg(file))
+    run_to_completion(clean_command(binary_path("client")).args(["play", "--csv", "--check"]).arg(file))
 }
 
 #[test]

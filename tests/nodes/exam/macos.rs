@@ -6,13 +6,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use super::cluster::StudentCluster;
 use super::virtual_time::{play_story, run_with_story};
 use super::{client_command, create_venv_with, run_to_completion};
-use crate::common::TempDir;
 use crate::common::client_harness::utf8;
+use crate::common::{TempDir, clean_command};
 
 /// Python code that precedes each test's code. All nodes except node_1 sleep, so only node_1 runs the test.
 const PRELUDE: &str = "import _socket, errno, os, socket, sys, time
@@ -124,7 +123,7 @@ print(caller.recv(1))";
 #[ignore = "needs python3"]
 fn exam_modules_load_without_select_poll() {
     let code = "import select; vars(select).pop('poll', None); from held import node; node.load()";
-    let mut python = Command::new("python3");
+    let mut python = clean_command("python3");
     python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/client/exam/student"));
     let result = run_to_completion(python.args(["-B", "-S", "-c", code]).env("HELD_PLAIN", "1"));
     assert!(result.status.success(), "{}", utf8(&result.stderr));
@@ -188,7 +187,7 @@ fn each_node_has_its_own_temporary_directory() {
     let dir = TempDir::new();
     let (target, link) = (dir.path().join("long"), dir.path().join("link".repeat(12)));
     fs::create_dir(&target).unwrap();
-    assert!(run_to_completion(Command::new("ln").arg("-s").args([&target, &link])).status.success());
+    assert!(run_to_completion(clean_command("ln").arg("-s").args([&target, &link])).status.success());
     let code = "import multiprocessing.connection, tempfile
 multiprocessing.connection.Listener().close()
 print('its own:', os.path.samefile(tempfile.gettempdir(), '.'))";

@@ -43,7 +43,7 @@ use std::{fs, thread};
 
 use crate::common::prerequisites::require_program;
 use crate::common::sample::{sample_unless_full, test_seed};
-use crate::common::{TempDir, binary_path};
+use crate::common::{TempDir, binary_path, clean_command};
 
 const REFERENCE_NODE: &str = include_str!("good.py");
 const VARIANT_DEFINITIONS: &str = include_str!("changes.txt");
@@ -190,7 +190,7 @@ fn collect_failures<T: Sync>(
 fn client_command() -> Command {
     static PYTHON_CHECK: Once = Once::new();
     PYTHON_CHECK.call_once_force(|_| require_program("python3"));
-    Command::new(binary_path("client"))
+    clean_command(binary_path("client"))
 }
 
 fn exam_command() -> Command {
@@ -208,7 +208,7 @@ fn run_to_completion(command: &mut Command) -> Output {
 fn create_venv_with(dir: &TempDir, file_name: &str, code: &str) -> PathBuf {
     let venv = dir.path().join("venv");
     assert!(
-        run_to_completion(Command::new("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success()
+        run_to_completion(clean_command("python3").args(["-m", "venv", "--without-pip"]).arg(&venv)).status.success()
     );
     let python_lib = fs::read_dir(venv.join("lib")).unwrap().next().unwrap().unwrap().path();
     fs::write(python_lib.join("site-packages").join(file_name), code).unwrap();
@@ -352,7 +352,7 @@ fn verdicts_do_not_depend_on_machine_load() {
         fs::write(dir.path().join(format!("{}.py", node.name)), &node.code).unwrap();
     }
     let run_exam_csv = || {
-        let mut shell = Command::new("sh");
+        let mut shell = clean_command("sh");
         shell.args(["-c", "ulimit -n 256; exec \"$@\"", "sh"]).arg(binary_path("client")).stdin(Stdio::null());
         let exam_output = run_to_completion(shell.args(["exam", "--csv", "-"]).arg(dir.path()));
         String::from_utf8(exam_output.stdout).unwrap()

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use super::{REFERENCE_NODE, exam_command, run_to_completion};
-use crate::common::TempDir;
 use crate::common::client_harness::utf8;
+use crate::common::{TempDir, clean_command};
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -62,7 +62,7 @@ fn each_student_directory_gets_csv_row() {
     std::os::unix::fs::symlink("Ada Example_1", dir.path().join("in/link")).unwrap();
     let (report, csv) = grade(&dir, "-", "in");
     let rows: Vec<&str> = csv.lines().skip(1).collect();
-    let python = run_to_completion(std::process::Command::new("python3").arg("--version"));
+    let python = run_to_completion(clean_command("python3").arg("--version"));
     let no_calls_finding = format!(
         "\"starts: with {}, node_1 exits unexpectedly: the file has none of the assignment's four calls. Is it \
          for another assignment?\"",
@@ -273,7 +273,6 @@ fn page_that_cannot_be_saved_does_not_end_exam() {
 fn unreadable_or_destructive_submission_affects_only_its_row() {
     use std::os::unix::ffi::OsStrExt;
     use std::os::unix::fs::{PermissionsExt, chown};
-    use std::process::Command;
 
     use crate::common::{as_user, copy_program, unprivileged_user};
 
@@ -296,7 +295,7 @@ fn unreadable_or_destructive_submission_affects_only_its_row() {
         }
     };
     set_modes(0);
-    let mut command = as_user(user, Command::new(&client));
+    let mut command = as_user(user, clean_command(&client));
     command.env("TMPDIR", dir.path()).current_dir(dir.path());
     let output = run_to_completion(command.args(["exam", "--only", "starts", "--csv", "-", "in"]));
     set_modes(0o700);

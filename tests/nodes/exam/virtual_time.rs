@@ -12,8 +12,8 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
 use super::{REFERENCE_NODE, Variant, client_command, collect_failures, reference_node_named, variants};
-use crate::common::TempDir;
 use crate::common::sample::{sample_unless_full, test_seed};
+use crate::common::{TempDir, clean_command};
 
 /// Python snippets that each wait for 5 s in a different way, and then print the time. The snippets after the line
 /// `==== named` cannot run in virtual time. The header of each of those contains the error that the client must report.
@@ -63,7 +63,7 @@ pub fn play_story(code: &str, story: &str, macos_mode: bool) -> String {
     let file = dir.path().join("node_JaneDoe.py");
     fs::write(&file, code).unwrap();
     fs::write(dir.path().join("beside.py"), BUSY_WAIT_MODULE).unwrap();
-    let mut shell = Command::new("sh");
+    let mut shell = clean_command("sh");
     shell.args(["-c", "ulimit -S -n 256; exec \"$0\" play \"$1\" -"]);
     if macos_mode {
         // `HELD_PLAIN=1` selects the macOS mode, but only in a debug build. `client_command` may return a release
@@ -345,7 +345,7 @@ fn killed_client_leaves_no_python_process() {
     }
     let find_processes_command = format!("grep -l LD_OF_THIS_TEST={seed} /proc/[0-9]*/environ 2>/dev/null");
     let leftover_processes = || {
-        String::from_utf8(Command::new("sh").args(["-c", &find_processes_command]).output().unwrap().stdout).unwrap()
+        String::from_utf8(clean_command("sh").args(["-c", &find_processes_command]).output().unwrap().stdout).unwrap()
     };
     wait_at_most(Duration::from_secs(20), "no process is left", leftover_processes, String::is_empty);
 }

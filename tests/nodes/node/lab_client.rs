@@ -4,12 +4,12 @@
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 
 use crate::common::prerequisites::{PYTHON, require_program};
-use crate::common::{Connection, SLOW_TIMERS, TestCluster};
+use crate::common::{Connection, SLOW_TIMERS, TestCluster, clean_command};
 
 // The `*_CALL` constants are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
 const IS_LEADER_CALL: &str = "\
@@ -203,7 +203,7 @@ print("all as it should be")
     let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let ports = (1..=3).map(|node| cluster.address(node).port().to_string());
-    let output = Command::new(PYTHON).args(["-c", SCRIPT]).args(ports).output();
+    let output = clean_command(PYTHON).args(["-c", SCRIPT]).args(ports).output();
     let output = output.unwrap_or_else(|error| panic!("python3: {error}"));
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert_eq!(
@@ -250,7 +250,7 @@ sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
     let control_chars_call =
         MethodCall { method: "f".to_string(), params: vec![text("\0\u{1}\u{b}\u{1f}\u{fffe}\u{ffff}")] };
 
-    let mut python = Command::new(PYTHON);
+    let mut python = clean_command(PYTHON);
     let python = python.args(["-c", ECHO_SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
     let mut python = python.unwrap_or_else(|error| panic!("python3: {error}"));
     let sent = python

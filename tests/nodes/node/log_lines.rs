@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_lab::event::{Event, EventKind, Reason};
 
-use crate::common::{TestCluster, VERY_SLOW_TIMERS};
+use crate::common::{TestCluster, VERY_SLOW_TIMERS, clean_command};
 
 /// Sends the same append three times to each follower. A follower logs the first redirect at once, and later logs one
 /// summary line for the other two.
@@ -59,7 +59,7 @@ fn log_lines_match_node_role_in_required_scenarios() {
     cluster.wait_for_equal_logs();
 
     append_via_followers(&cluster, "z");
-    let mut command = std::process::Command::new(crate::common::binary_path("client"));
+    let mut command = clean_command(crate::common::binary_path("client"));
     let output = command.args(["--cluster", &cluster.peer_list(), "split-vote"]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     cluster.wait_for_equal_logs();

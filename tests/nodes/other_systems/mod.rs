@@ -287,13 +287,7 @@ fn exam_writes_csv_on_smb_share() {
     {
         fs::write(share.dir.path().join(name), "").unwrap();
         let arguments = ["exam", "--only", "starts", "--csv", table, name];
-        let output = share
-            .client()
-            .env("PATH", env::var_os("PATH").unwrap())
-            .current_dir(share.dir.path())
-            .args(arguments)
-            .output()
-            .unwrap();
+        let output = share.client().current_dir(share.dir.path()).args(arguments).output().unwrap();
         let csv = fs::read_to_string(share.dir.path().join(table)).unwrap();
         assert_eq!(output.status.code(), Some(1), "{output:?}");
         assert!(csv.starts_with(&format!("{start},starts,ok,findings\r\n{name},FAIL,")), "{csv}");

@@ -223,7 +223,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
     ] {
         let log = dir.path().join("run.log");
-        let mut command = Command::new(binary_path("client"));
+        let mut command = clean_command(binary_path("client"));
         let command = command.args(["play", "-"]).stdin(Stdio::piped()).stdout(fs::File::create(&log).unwrap());
         let mut child = command.spawn().unwrap();
         child.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();

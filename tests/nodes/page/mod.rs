@@ -35,7 +35,7 @@ mod why;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::thread;
 use std::{env, fs};
 
@@ -84,11 +84,7 @@ fn open_page_for_cluster(browser: Browser, cluster: TestCluster) -> (TestCluster
 /// Starts a client command that serves the page, and returns it with the URL that it prints.
 fn serve_page(arguments: &[&str]) -> (KillOnDrop, String) {
     let mut command = clean_command(binary_path("client"));
-    command
-        .env("PATH", env::var_os("PATH").unwrap_or_default())
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped());
+    command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = KillOnDrop(command.spawn().unwrap());
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     let url_line = lines.find(|line| line.contains("for a browser: http://"));

@@ -224,7 +224,7 @@ fn five_node_run_fits_screen_and_shows_lines_verbatim() {
         );
     }
     let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
-    assert!(Command::new(binary_path("client")).args(arguments).output().unwrap().status.success());
+    assert!(clean_command(binary_path("client")).args(arguments).output().unwrap().status.success());
     // The HTML file that `client columns` writes must open scrolled to the last line.
     browser.open(&file_url(&html_file));
     browser

@@ -308,7 +308,7 @@ fn right_to_left_strings_keep_order_and_are_not_translated() {
     let command = "put \"k\" \"אלף\" \"בית\"";
     fs::write(&log, include_str!("../logs/five-nodes.log").replace("\"x\"", command)).unwrap();
     let arguments = ["columns", log.to_str().unwrap(), "--html", html_file.to_str().unwrap()];
-    assert!(Command::new(binary_path("client")).args(arguments).output().unwrap().status.success());
+    assert!(clean_command(binary_path("client")).args(arguments).output().unwrap().status.success());
     let html = fs::read_to_string(&html_file).unwrap();
     assert!(html.contains("put <bdi>\"k\"</bdi> <bdi>\"אלף\"</bdi> <bdi>\"בית\"</bdi>\n"));
 

@@ -23,6 +23,13 @@ use crate::common::{
     while_sending_slowly,
 };
 
+/// Returns a command that prints the response and its status code. `-q` makes curl ignore the user's `.curlrc`.
+fn curl_command() -> Command {
+    let mut command = clean_command("curl");
+    command.args(["-q", "-s", "--max-time", "30", "-w", "%{http_code}"]);
+    command
+}
+
 #[test]
 #[ignore = "needs curl"]
 fn example_requests_from_assignment_succeed_with_curl() {
@@ -30,8 +37,7 @@ fn example_requests_from_assignment_succeed_with_curl() {
     let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let web = WebServer::start(&cluster, &["--timeout", "20"]);
     let curl = |arguments: &[&str]| {
-        let output =
-            Command::new("curl").args(["-s", "--max-time", "30", "-w", "%{http_code}"]).args(arguments).output();
+        let output = curl_command().args(arguments).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };
     let content_type = "Content-Type: application/json";
@@ -60,13 +66,7 @@ fn example_requests_from_assignment_succeed_with_curl() {
     for extra_headers in [&["-H", "Transfer-Encoding: chunked"][..], &["-H", "Expect: 100-continue"]] {
         let url = web.url(1, "/keys/long");
         let arguments = [&["-H", content_type, "--data-binary", "@-", &url], extra_headers].concat();
-        let mut child = Command::new("curl")
-            .args(["-s", "--max-time", "30", "-w", "%{http_code}"])
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let mut child = curl_command().args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         child.stdin.take().unwrap().write_all(long_body.as_bytes()).unwrap();
         assert_eq!(child.wait_with_output().unwrap().stdout, b"204");
     }
