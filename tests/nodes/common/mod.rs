@@ -54,7 +54,7 @@ pub use programs::{
 };
 pub use temp_dir::{TempDir, copy_dir};
 #[cfg(unix)]
-pub use unix::{as_user, send_signal, unprivileged_user};
+pub use unix::{as_user, chown_all, send_signal, unprivileged_user};
 pub use wait::{TEST_TIMEOUT, poll, wait_at_most, wait_until};
 
 /// The timers that a test cluster uses unless the test overrides them.

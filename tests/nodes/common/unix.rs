@@ -1,6 +1,7 @@
 //! Helpers that need Unix. They pause, resume and signal processes, and run a command as another user.
 
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::Ordering;
 
@@ -77,6 +78,14 @@ pub fn unprivileged_user() -> Option<u32> {
     // Try to run the program `true` as that user. Only root can start a program as another user.
     let is_root = Command::new("true").uid(UID).status().is_ok();
     is_root.then_some(UID)
+}
+
+/// Makes `user`, if there is one, the owner of `dir` and its contents. The umask may deny other users all access.
+pub fn chown_all(dir: &Path, user: Option<u32>) {
+    let Some(user) = user else { return };
+
+    let status = Command::new("chown").args(["-R", &user.to_string()]).arg(dir).status();
+    assert!(status.is_ok_and(|status| status.success()), "cannot change the owner of {}", dir.display());
 }
 
 /// Makes `command` run as `user`, if there is one.

@@ -272,9 +272,9 @@ fn page_that_cannot_be_saved_does_not_end_exam() {
 #[ignore = "needs python3"]
 fn unreadable_or_destructive_submission_affects_only_its_row() {
     use std::os::unix::ffi::OsStrExt;
-    use std::os::unix::fs::{PermissionsExt, chown};
+    use std::os::unix::fs::PermissionsExt;
 
-    use crate::common::{as_user, copy_program, unprivileged_user};
+    use crate::common::{as_user, chown_all, copy_program, unprivileged_user};
 
     let dir = TempDir::new();
     let kills_parent = "import os, sys\nif sys.argv[1] == '3': os.kill(os.getppid(), 9)\n";
@@ -288,7 +288,7 @@ fn unreadable_or_destructive_submission_affects_only_its_row() {
     // Copy the binary, because the unprivileged user may have no access to the build directory.
     let (client, user) = (dir.path().join("client"), unprivileged_user());
     copy_program("client", &client);
-    chown(dir.path(), user, None).unwrap();
+    chown_all(dir.path(), user);
     let set_modes = |mode| {
         for name in ["in/1", "in/2/node.py", "in/3/data", "in/b.py.txt"] {
             fs::set_permissions(dir.path().join(name), fs::Permissions::from_mode(mode)).unwrap();
@@ -299,8 +299,10 @@ fn unreadable_or_destructive_submission_affects_only_its_row() {
     command.env("TMPDIR", dir.path()).current_dir(dir.path());
     let output = run_to_completion(command.args(["exam", "--only", "starts", "--csv", "-", "in"]));
     set_modes(0o700);
+    // The client prints its working directory, in which symbolic links are resolved.
+    let real_dir = dir.path().canonicalize().unwrap();
     let unreadable = |row, path| {
-        format!("{row},-,0,starts: cannot read {}: Permission denied (os error 13)", dir.path().join(path).display())
+        format!("{row},-,0,starts: cannot read {}: Permission denied (os error 13)", real_dir.join(path).display())
     };
     let expected = [
         "in/0/node.py,ok,1,",

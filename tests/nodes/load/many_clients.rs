@@ -5,15 +5,14 @@
 use std::fs;
 use std::io::{BufRead, ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::chown;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, as_user, client_harness, copy_program, proc_status_value,
-    replace_program, unprivileged_user, with_resource_limit,
+    Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, as_user, chown_all, client_harness, copy_program,
+    proc_status_value, replace_program, unprivileged_user, with_resource_limit,
 };
 use crate::node::lab_client::{SET_5_CALL, read_rpc_response};
 
@@ -267,7 +266,8 @@ fn node_reports_reaching_thread_limit() {
     // Copy the binary, because the unprivileged user may have no access to the build directory.
     let binary_copy = data_dir.with_file_name("node");
     copy_program("node", &binary_copy);
-    fs::create_dir_all(&data_dir).and_then(|()| chown(&data_dir, user, None)).unwrap();
+    fs::create_dir_all(&data_dir).unwrap();
+    chown_all(data_dir.parent().unwrap(), user);
     let node_command = as_user(user, replace_program(&binary_copy.display().to_string(), &[], &command));
     cluster.start_node_with(1, node_command);
     (2..=3).for_each(|node| cluster.start_node(node));

@@ -1,11 +1,11 @@
 //! Tests node processes whose data directory is deleted, moved, overwritten or made inaccessible.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, chown, symlink};
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::Path;
 
 use crate::common::{
-    SLOW_TIMERS, TempDir, TestCluster, as_user, copy_dir, copy_program, replace_program, unprivileged_user,
+    SLOW_TIMERS, TempDir, TestCluster, as_user, chown_all, copy_dir, copy_program, replace_program, unprivileged_user,
 };
 use crate::storage::disk::wait_for_error_exit;
 
@@ -101,7 +101,7 @@ fn relative_directory_opens_below_an_inaccessible_ancestor() {
     fs::create_dir(&working_dir).unwrap();
     // Copy the binary, because the unprivileged user may have no access to the build directory.
     copy_program("node", &working_dir.join("node"));
-    [home.path(), &working_dir].iter().for_each(|dir| chown(dir, user, None).unwrap());
+    chown_all(home.path(), user);
     // The first start creates the data directory, and the second opens it. Without `env`, bash would run the binary by
     // its absolute path.
     for count in 1..=2 {
