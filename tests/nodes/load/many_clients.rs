@@ -34,6 +34,7 @@ fn unfinished_long_lines_use_bounded_memory() {
     let initial_kib = proc_status_value(&cluster, 1, "VmRSS");
     let connection_count = 1000;
     require_open_files(connection_count);
+    let max_growth_kib = 68 * 1024 + max_idle_kib(connection_count);
     let partial_line = format!("append \"{}", "x".repeat(500_000));
     let mut connections = Vec::new();
     for _ in 0..connection_count {
@@ -44,7 +45,7 @@ fn unfinished_long_lines_use_bounded_memory() {
         connections.push(connection);
         if connections.len() % 100 == 0 {
             let growth_kib = proc_status_value(&cluster, 1, "VmRSS").saturating_sub(initial_kib);
-            assert!(growth_kib < 100 * 1024, "{} unfinished lines use {growth_kib} KiB", connections.len());
+            assert!(growth_kib < max_growth_kib, "{} unfinished lines use {growth_kib} KiB", connections.len());
         }
     }
     println!(
@@ -250,6 +251,16 @@ fn require_open_files(connection_count: usize) {
     assert!(read_limits().0 >= needed, "this test needs prlimit, and `ulimit -Hn` of at least {needed}");
 }
 
+/// Returns the memory that idle connections may use. Each has a thread, whose stack takes whole pages. A page has 4 KiB
+/// on x86, and up to 64 KiB on ARM.
+fn max_idle_kib(connection_count: usize) -> u64 {
+    const PAGES_PER_CONNECTION: u64 = 8;
+
+    let output = Command::new("getconf").arg("PAGESIZE").output().expect("this test needs getconf");
+    let page_bytes: u64 = String::from_utf8_lossy(&output.stdout).trim().parse().unwrap();
+    connection_count as u64 * PAGES_PER_CONNECTION * page_bytes / 1024
+}
+
 /// Starts a node with a limit on open files. `limit` is a number, or "hard" for the hard limit.
 fn start_with_file_limit(cluster: &mut TestCluster, node: usize, limit: &str) {
     let limit = if limit == "hard" { "$(ulimit -Hn)" } else { limit };
@@ -296,7 +307,7 @@ fn check_idle_connections_use_little_memory(connection_count: usize) {
     let (initial_kib, initial_threads) =
         (proc_status_value(&cluster, 1, "VmRSS"), proc_status_value(&cluster, 1, "Threads"));
     let wait_for_threads = |count: usize| {
-        cluster.wait_until("each connection has a thread", || {
+        cluster.wait_until("each connection has a thread (see `ulimit -u` and systemd's TasksMax)", || {
             let thread_count = proc_status_value(&cluster, 1, "Threads");
             // Accept up to 8 threads too few. `initial_threads` may include threads of earlier requests, which have
             // exited since.
@@ -322,7 +333,7 @@ fn check_idle_connections_use_little_memory(connection_count: usize) {
         idle_streams.len(),
         growth_kib as f64 / idle_streams.len() as f64
     );
-    assert!(growth_kib <= 32 * idle_streams.len() as u64, "{growth_kib} KiB");
+    assert!(growth_kib <= max_idle_kib(connection_count), "{growth_kib} KiB");
     // The node still serves requests, and keeps all idle connections open.
     cluster.append("beside");
     for stream in &mut idle_streams {
