@@ -26,8 +26,11 @@ impl Raft {
         // 2. "If votedFor is null or candidateId, and candidate's log is at least as up-to-date as receiver's log,
         //    grant vote."
         if let Err(why) = self.check_candidate(candidate, last_log, disk) {
-            // `pre: false` marks a real vote, as opposed to a pre-vote (`pre_vote.rs`).
-            self.report(EventKind::Denied { pre: false, to: candidate, why });
+            // A node that has voted for this candidate keeps that vote, so it prints no denial.
+            if self.voted_for() != Some(candidate) {
+                // `pre: false` marks a real vote, as opposed to a pre-vote (`pre_vote.rs`).
+                self.report(EventKind::Denied { pre: false, to: candidate, why });
+            }
             self.send(candidate, Body::RequestVoteReply { granted: false });
             return;
         }
@@ -45,17 +48,19 @@ impl Raft {
     /// Checks the conditions of step 2. The error is the reason to deny the vote.
     fn check_candidate(&self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) -> Result<(), Reason> {
         // "If votedFor is null or candidateId, …"
-        if let Some(voted_for) = self.voted_for() {
-            if self.config.rules.may_vote(Some(voted_for), candidate) {
-                // The same candidate asks again. Its log was checked the first time.
-                return Ok(());
-            }
-
+        if let Some(voted_for) = self.voted_for()
+            && !self.config.rules.may_vote(Some(voted_for), candidate)
+        {
             // The vote is taken. The two errors differ only in their wording.
             if voted_for == self.config.id {
                 return Err(Reason::VotedForItself { node: voted_for });
             }
             return Err(Reason::Voted { candidate: voted_for });
+        }
+
+        // Only a deliberate bug returns here. With the correct rules, a repeated request is checked like the first.
+        if self.voted_for().is_some() && !self.config.rules.checks_logs_after_voting() {
+            return Ok(());
         }
 
         // Extension (`trust.rs`): a node that has lost data may have to deny its vote.

@@ -68,6 +68,14 @@ pub trait Rules: TrustRules {
         candidate_last >= own_last
     }
 
+    /// Returns true if a node that has already voted in this term still compares the logs. Figure 2 makes no exception
+    /// for a repeated request. That matters if the voter or the candidate has lost data, because the first comparison
+    /// then proves nothing.
+    #[doc(hidden)]
+    fn checks_logs_after_voting(&self) -> bool {
+        true
+    }
+
     /// "Votes received from majority of servers".
     fn wins(&self, votes: usize, cluster_size: usize) -> bool {
         votes >= majority(cluster_size)

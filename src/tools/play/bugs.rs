@@ -54,6 +54,10 @@ impl Rules for Bug {
         *self == Bug::VotesTwice || Paper.may_vote(voted_for, candidate)
     }
 
+    fn checks_logs_after_voting(&self) -> bool {
+        *self != Bug::VotesTwice
+    }
+
     fn wins(&self, votes: usize, size: usize) -> bool {
         if *self == Bug::HalfIsMajority { votes >= size / 2 } else { Paper.wins(votes, size) }
     }
@@ -82,5 +86,27 @@ impl Rules for Bug {
             return false;
         }
         Paper.is_stale(message, current_term)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::play::story;
+
+    /// Stored solutions of a level rely on these votes.
+    #[test]
+    fn votes_twice_grants_later_requests_without_comparing_logs() {
+        let first_vote_for_node_2 = "duplicate 2->3; deliver 2->3.1; drop 3->2;";
+        for opening in ["", first_vote_for_node_2] {
+            let text = format!(
+                "lab 3 pre-vote=off bug=1; timer 1; timer 2; {opening} deliver 1->3; deliver 3->1; deliver 1->3;
+                 see 3: APPEND; deliver 2->3; deliver 3->2; see judge: election-safety"
+            );
+
+            let played = story(&text.replace(';', "\n"));
+
+            assert_eq!(played.wrong, None);
+            assert_eq!(played.failed_claims(), [""; 0], "{text}");
+        }
     }
 }
