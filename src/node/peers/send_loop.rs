@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::delayed::DelayQueue;
 use super::faults::LinkFaults;
 use super::handshake::disconnect_reason;
-use super::link::{Link, MIN_CONNECTION_AGE, OutboxItem};
+use super::link::{Link, MIN_CONNECTION_AGE, OutboxItem, hello_line};
 use crate::disk::SnapshotFile;
 use crate::event::Reason;
 use crate::node::gate::PauseGate;
@@ -22,8 +22,8 @@ use crate::node::inbox::{Inbox, Incoming};
 use crate::node::limits::{MESSAGE_TIMEOUT, PEER_WRITE_TIMEOUT, SEND_BATCH_BYTES};
 use crate::node::sockets::write_with_retry;
 use crate::text::random::Random;
-use crate::types::DiskId;
 use crate::types::message::{Body, Message, SendChunk};
+use crate::types::{DiskId, EntryId};
 use crate::wire::MAX_LINE_BYTES;
 
 /// The state for one connection. What outlives the connection is borrowed from the `Sender`.
@@ -41,6 +41,8 @@ pub(super) struct SendLoop<'a> {
     pub stream: &'a TcpStream,
     /// The ID of the peer's data directory, as the peer stated it in the handshake.
     pub peer_disk: DiskId,
+    /// The newest readmission of this node that a hello on this connection may have announced (see `link`).
+    pub announced_since: EntryId,
     pub connected_at: Instant,
     /// Encoded messages that have not been written yet.
     pub batch: String,
@@ -119,11 +121,17 @@ impl SendLoop<'_> {
     /// Handles one item of the outbox. Returns an error if this node abandons the connection.
     fn handle_item(&mut self, item: OutboxItem, faults: LinkFaults) -> Result<(), Reason> {
         match item {
-            OutboxItem::Message { .. } | OutboxItem::Chunk(..) => self.send(item, faults),
+            OutboxItem::Message { .. } | OutboxItem::Chunk { .. } => self.send(item, faults),
             OutboxItem::Bytes(bytes) => {
                 // Write the batch first, to keep the order.
                 self.flush()?;
                 self.write(&bytes)?;
+            }
+            // Nothing repeats a lost hello, so no fault drops or delays it.
+            OutboxItem::HelloChanged => {
+                let hello = self.link.hello();
+                self.batch.push_str(&hello_line(&hello));
+                self.announced_since = hello.disk.since;
             }
 
             // This is late news about an earlier connection. `run` has checked for the current one.
@@ -193,14 +201,18 @@ impl SendLoop<'_> {
 
     fn add_to_batch(&mut self, item: OutboxItem) {
         match item {
-            OutboxItem::Message { message, request_disk } => {
+            // Drop a message from before this node's readmission if the new hello has overtaken it. That happens if the
+            // message has waited for a connection, or because of a fault.
+            OutboxItem::Message { since, .. } | OutboxItem::Chunk { since, .. } if since < self.announced_since => {}
+
+            OutboxItem::Message { message, request_disk, .. } => {
                 self.link.encode_into(&mut self.batch, &message, request_disk, self.peer_disk);
             }
-            OutboxItem::Chunk(file, chunk) => self.add_chunk_to_batch(&file, chunk),
+            OutboxItem::Chunk { file, chunk, .. } => self.add_chunk_to_batch(&file, chunk),
 
             // These are not messages, and are never delayed.
             OutboxItem::Bytes(_) | OutboxItem::Closed(_) | OutboxItem::PeerSaidHello => {}
-            OutboxItem::FaultsChanged | OutboxItem::HoldAction(_) => {}
+            OutboxItem::HelloChanged | OutboxItem::FaultsChanged | OutboxItem::HoldAction(_) => {}
         }
     }
 

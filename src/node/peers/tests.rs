@@ -14,7 +14,7 @@ use crate::node::inbox::Incoming;
 use crate::node::limits::BACK_OFF_RANGE;
 use crate::node::queue::Queue;
 use crate::types::message::{Body, Message};
-use crate::types::{Command, Disk, DiskId, Entry, EntryId, Hello, NodeId};
+use crate::types::{ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, NodeId};
 use crate::wire::lines::{Line, LineReader};
 use crate::wire::peer::decode;
 use crate::wire::socket;
@@ -52,12 +52,21 @@ struct MockPeer {
 impl MockPeer {
     /// Listens, and starts node_1's sender thread.
     fn start(reply_timeout: Duration) -> MockPeer {
+        let peer = MockPeer::listen();
+        peer.start_sender(reply_timeout);
+        peer
+    }
+
+    fn listen() -> MockPeer {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let link = Arc::new(Link::new(NodeId(2), &listener.local_addr().unwrap().to_string(), hello(1)));
-        let inbox = Arc::new(Queue::new(usize::MAX, usize::MAX, Incoming::weight));
-        Sender::new(link.clone(), reply_timeout, inbox, PauseGate::default()).start().unwrap();
         MockPeer { listener, link }
+    }
+
+    fn start_sender(&self, reply_timeout: Duration) {
+        let inbox = Arc::new(Queue::new(usize::MAX, usize::MAX, Incoming::weight));
+        Sender::new(self.link.clone(), reply_timeout, inbox, PauseGate::default()).start().unwrap();
     }
 
     /// Accepts the next connection, and reads its hello.
@@ -99,6 +108,10 @@ fn append_entries(term: u64, text: &str) -> Message {
     Message { term, body }
 }
 
+fn vote(term: u64) -> Message {
+    Message { term, body: Body::RequestVoteReply { granted: true } }
+}
+
 /// The socket fills up during a direct write, usually in the middle of a character.
 #[test]
 fn stalled_peer_blocks_no_send_and_receives_whole_messages() {
@@ -127,7 +140,6 @@ fn stalled_peer_blocks_no_send_and_receives_whole_messages() {
 #[test]
 fn vote_is_not_sent_to_a_process_with_a_new_disk() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
-    let vote = |term| Message { term, body: Body::RequestVoteReply { granted: true } };
     // Votes are queued during the handshake, and written directly after it.
     let connection = peer.accept();
     peer.link.send(vote(1), Some(DiskId(9)));
@@ -136,6 +148,75 @@ fn vote_is_not_sent_to_a_process_with_a_new_disk() {
     peer.link.send(vote(3), Some(DiskId(9)));
     peer.link.send(vote(4), Some(DiskId(2)));
     assert_eq!([peer.receive(&mut connection), peer.receive(&mut connection)], [vote(2), vote(4)]);
+}
+
+/// Returns node_1's hello after it has learned the cluster's ID, and that the entry `since` has readmitted it.
+fn changed_hello(since: EntryId) -> Hello {
+    Hello { cluster: Some(ClusterId(7)), disk: Disk { id: DiskId(1), since }, ..hello(1) }
+}
+
+/// Sends a vote of term 1, then `new_hello`, and then a vote of term 2.
+fn change_hello_between_votes(link: &Link, new_hello: Hello) {
+    link.send(vote(1), None);
+    link.resend_hello(new_hello);
+    link.send(vote(2), None);
+}
+
+/// Reads what `change_hello_between_votes` has sent, and returns a short name for each line.
+fn read_through_second_vote(connection: &mut Connection, new_hello: Hello) -> Vec<String> {
+    let mut names = Vec::new();
+    while names.last().is_none_or(|name| name != "vote 2") {
+        let Ok(Line::Complete(line)) = connection.read() else { panic!("a line is missing after {names:?}") };
+        if line == hello_line(&new_hello).trim_end() {
+            names.push("hello".to_owned());
+        } else {
+            names.push(format!("vote {}", decode(line).unwrap().term));
+        }
+    }
+    names
+}
+
+/// The votes wait for a connection, whose handshake already has the new hello.
+#[test]
+fn vote_does_not_follow_a_handshake_with_a_newer_readmission() {
+    for (new_hello, expected) in [
+        (changed_hello(EntryId::new(5, 1)), &["hello", "vote 2"][..]),
+        (changed_hello(EntryId::ZERO), &["vote 1", "hello", "vote 2"]),
+    ] {
+        let peer = MockPeer::listen();
+        change_hello_between_votes(&peer.link, new_hello);
+
+        peer.start_sender(NO_REPLY_TIMEOUT);
+        let mut connection = peer.answer(peer.accept());
+
+        assert_eq!(read_through_second_vote(&mut connection, new_hello), expected);
+    }
+}
+
+#[test]
+fn vote_is_dropped_only_if_a_newer_readmission_overtakes_it() {
+    let hold = LinkFaults { on_hold: true, ..LinkFaults::default() };
+    let delay = LinkFaults { delay: NO_REPLY_TIMEOUT, ..LinkFaults::default() };
+    // With any fault, the messages go through the outbox. This one does not delay them.
+    let no_delay = LinkFaults { inbound_cut: true, ..LinkFaults::default() };
+    let readmitted = changed_hello(EntryId::new(5, 1));
+
+    for (faults, new_hello, expected) in [
+        (hold, readmitted, &["hello", "vote 2"][..]),
+        (delay, readmitted, &["hello", "vote 2"]),
+        (no_delay, readmitted, &["vote 1", "hello", "vote 2"]),
+        (hold, changed_hello(EntryId::ZERO), &["hello", "vote 1", "vote 2"]),
+    ] {
+        let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+        let mut connection = peer.answer(peer.accept());
+
+        peer.link.set_faults(faults);
+        change_hello_between_votes(&peer.link, new_hello);
+        wait_for("an idle sender", || peer.link.outbox.is_idle().then_some(()));
+        peer.link.set_faults(LinkFaults::default());
+
+        assert_eq!(read_through_second_vote(&mut connection, new_hello), expected);
+    }
 }
 
 #[test]
