@@ -21,7 +21,6 @@ use crate::node::inbox::Incoming;
 use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, SINGLE_WRITE_TIMEOUT};
 use crate::node::peers::link::{ConnectOutcome, Link};
 use crate::node::replies::ReplyWriter;
-use crate::node::shared::Shared;
 use crate::node::sockets::is_transient;
 use crate::raft::ready::Input;
 use crate::text::TextError;
@@ -119,7 +118,7 @@ impl From<TextError> for PeerError {
 }
 
 /// Forwards a peer's messages to the raft loop. Replies go out on the connection that this node opened, not here.
-fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello: Hello) {
+fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut hello: Hello) {
     // A peer needs no slot. It may send longer lines than a client, and take more time for them.
     reader.stream().switch_to_peer();
     reader.use_peer_limits();
@@ -127,7 +126,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
     let node = &conn.node;
     // The link holds the state for this peer, including its injected faults and its current connection.
     let Some(link) = node.links.get(&hello.node) else { return };
-    match link.peer_connected(conn.id, hello, &conn.stream) {
+    match link.peer_connected(conn.id, &conn.stream) {
         ConnectOutcome::Current => {}
         // The peer already has a newer connection.
         ConnectOutcome::Outdated => return,
@@ -135,16 +134,12 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
         ConnectOutcome::Duplicate(replaced) => reject_duplicate(conn, &hello, replaced),
     }
 
-    let result = forward_messages(node, link, reader, hello);
+    link.forwarder.on_connected(&node.inbox, conn.id, hello);
+    let result = forward_messages(conn, link, reader, &mut hello);
+
     let was_current = link.peer_disconnected(conn.id);
     if was_current {
-        node.inbox.push(Incoming::Input(Input::HungUp { peer: hello.node }));
-    } else if let Some(current) = link.inbound_hello()
-        && current.disk.id != hello.disk.id
-    {
-        // A process with another disk has replaced this one. The raft loop judges the peer by its latest input, which
-        // may be from this connection, and a follower may send nothing for a long time.
-        node.inbox.push(Incoming::Input(Input::Hello { hello: current }));
+        link.forwarder.forward(&node.inbox, conn.id, hello, Input::HungUp { peer: hello.node });
     }
 
     match result {
@@ -171,13 +166,15 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, hello:
     }
 }
 
-/// Puts the peer's messages into the raft loop's inbox. Returns `Ok` when the connection has been closed.
+/// Puts the peer's messages into the raft loop's inbox. Keeps `hello` up to date. Returns `Ok` when the connection has
+/// been closed, or is outdated.
 fn forward_messages(
-    node: &Shared,
+    conn: &Connection,
     link: &Link,
     reader: &mut LineReader<DeadlineReader>,
-    mut hello: Hello,
+    hello: &mut Hello,
 ) -> Result<(), PeerError> {
+    let node = &conn.node;
     let mut last_notice_at = Instant::now();
     loop {
         // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile, `Input::Arriving`
@@ -195,7 +192,7 @@ fn forward_messages(
             // This finds a term only if the line so far is the start of an AppendEntries or InstallSnapshot.
             if let Some(term) = arriving_term(reader.buffered()) {
                 link.record_received();
-                node.inbox.push(Incoming::Input(Input::Arriving { from: hello, term }));
+                link.forwarder.forward(&node.inbox, conn.id, *hello, Input::Arriving { from: *hello, term });
                 last_notice_at = Instant::now();
             }
         }
@@ -219,13 +216,17 @@ fn forward_messages(
         let input = if line.starts_with("hello ") {
             // The peer resends its hello when it learns its cluster ID, or may rejoin after losing its data. Forward
             // the new hello at once, because a follower may send nothing else for a long time.
-            hello = decode_resent_hello(line, &hello)?;
-            Input::Hello { hello }
+            *hello = decode_resent_hello(line, hello)?;
+            Input::Hello { hello: *hello }
         } else {
             let message = decode(line)?;
-            Input::Message { from: hello, message }
+            Input::Message { from: *hello, message }
         };
-        node.inbox.push(Incoming::Input(input));
+
+        let is_forwarded = link.forwarder.forward(&node.inbox, conn.id, *hello, input);
+        if !is_forwarded {
+            return Ok(());
+        }
     }
 }
 

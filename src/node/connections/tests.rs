@@ -1,4 +1,4 @@
-//! Tests which errors on inbound connections count as repeats. The test reads the inbox in place of the raft loop.
+//! Tests what inbound connections pass to the raft loop. The tests read the inbox in its place.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -15,9 +15,10 @@ use crate::node::inbox::Incoming;
 use crate::node::peers::link::{Link, Outbound};
 use crate::node::queue::Queue;
 use crate::node::shared::Shared;
+use crate::raft::ready::Input;
 use crate::settings::cluster::Cluster;
 use crate::types::NodeId;
-use crate::wire::peer::decode_hello;
+use crate::wire::peer::{decode, decode_hello};
 use crate::wire::slots::Slots;
 
 /// Returns both ends of a new connection.
@@ -58,19 +59,26 @@ fn node_with_peer() -> Arc<Shared> {
     })
 }
 
-/// Serves a connection that sends `input` and claims to come from `port`. Returns the key of the error that is logged.
-fn dedup_key(node: &Arc<Shared>, input: &str, port: u16) -> String {
+/// Serves the connection `id`, which claims to come from `address`, sends `input`, and closes. Returns the items that
+/// it puts into the inbox.
+fn serve(node: &Arc<Shared>, id: u64, address: SocketAddr, input: &str) -> Vec<Incoming> {
     let (mut client, stream) = socket_pair();
     client.write_all(input.as_bytes()).unwrap();
     client.shutdown(Shutdown::Write).unwrap();
 
-    let address = SocketAddr::from(([127, 0, 0, 1], port));
     let slot = node.client_slots.take(&stream);
-    let conn = Connection { node: node.clone(), budgets: ClientBudgets::new(), stream, address, id: 1 };
+    let conn = Connection { node: node.clone(), budgets: ClientBudgets::new(), stream, address, id };
     connection::serve(&conn, slot, Arc::new(()));
 
     let mut items = Vec::new();
     node.inbox.take_all(&mut items, Some(Instant::now()));
+    items
+}
+
+/// Serves a connection that sends `input` and claims to come from `port`. Returns the key of the error that is logged.
+fn dedup_key(node: &Arc<Shared>, input: &str, port: u16) -> String {
+    let address = SocketAddr::from(([127, 0, 0, 1], port));
+    let items = serve(node, 1, address, input);
     let [Incoming::ClientError { dedup_key, text } | Incoming::Error { dedup_key, text }] = &items[..] else {
         panic!("expected one error for {input:?}")
     };
@@ -98,4 +106,60 @@ fn the_same_error_from_another_port_counts_as_a_repeat() {
         assert!(!keys.contains(&key), "different errors have the key {key:?}");
         keys.push(key);
     }
+}
+
+const FIRST_HELLO: &str = "hello node_2 of 2 disk=00000000000000a2";
+const WITH_CLUSTER: &str = "hello node_2 of 2 disk=00000000000000a2 cluster=0000000000000007";
+const READMITTED: &str = "hello node_2 of 2 disk=00000000000000a2 cluster=0000000000000007 since=5@1";
+const OTHER_DISK: &str = "hello node_2 of 2 disk=00000000000000b2";
+const VOTE: &str = "request-vote-reply term=2 granted=yes";
+const HUNG_UP: Input = Input::HungUp { peer: NodeId(2) };
+
+/// Serves node_2's connection `id`, which sends `lines`. Returns the inputs for the algorithm.
+fn inputs_from(node: &Arc<Shared>, id: u64, lines: &[&str]) -> Vec<Input> {
+    // Without an outbound connection, the handshake accepts any disk.
+    node.links[&NodeId(2)].set_outbound(None);
+    let address = SocketAddr::from(([127, 0, 0, 1], 1001));
+
+    let mut inputs = Vec::new();
+    for item in serve(node, id, address, &(lines.join("\n") + "\n")) {
+        let Incoming::Input(input) = item else { panic!("{lines:?} caused an error") };
+        inputs.push(input);
+    }
+    inputs
+}
+
+fn hello(line: &str) -> Input {
+    Input::Hello { hello: decode_hello(line).unwrap() }
+}
+
+fn vote_after(hello_line: &str) -> Input {
+    Input::Message { from: decode_hello(hello_line).unwrap(), message: decode(VOTE).unwrap() }
+}
+
+/// The thread of connection 1 is so slow that it runs after that of connection 2.
+#[test]
+fn no_input_follows_a_newer_disk_or_readmission_of_its_sender() {
+    for (newer_lines, expected) in [
+        (&[OTHER_DISK][..], vec![]),
+        (&[READMITTED], vec![]),
+        (&[FIRST_HELLO, READMITTED], vec![]),
+        (&[WITH_CLUSTER], vec![vote_after(FIRST_HELLO), HUNG_UP]),
+    ] {
+        let node = node_with_peer();
+        inputs_from(&node, 2, newer_lines);
+
+        assert_eq!(inputs_from(&node, 1, &[FIRST_HELLO, VOTE]), expected, "after {newer_lines:?}");
+    }
+}
+
+#[test]
+fn old_disk_can_return_on_a_new_connection() {
+    let node = node_with_peer();
+    inputs_from(&node, 1, &[FIRST_HELLO]);
+    inputs_from(&node, 2, &[OTHER_DISK]);
+
+    let inputs = inputs_from(&node, 3, &[FIRST_HELLO, VOTE]);
+
+    assert_eq!(inputs, [hello(FIRST_HELLO), vote_after(FIRST_HELLO), HUNG_UP]);
 }

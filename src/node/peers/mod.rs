@@ -2,11 +2,12 @@
 //!
 //! Each peer has a thread (`sender`) that connects to it (`handshake`) and writes the messages (`send_loop`). That
 //! thread shares a `link` with the raft loop. `faults` and `delayed` implement injected faults, and `duplicates`
-//! detects two processes that run as the same peer.
+//! detects two processes that run as the same peer. `forwarder` passes on what a peer sends.
 
 pub mod delayed;
 mod duplicates;
 pub mod faults;
+mod forwarder;
 mod handshake;
 pub mod link;
 mod send_loop;
