@@ -207,13 +207,14 @@ fn forward_messages(
         };
 
         node.pause_gate.wait_if_paused();
-        if link.faults().inbound_cut {
-            // An injected fault drops the message.
+        let is_hello = line.starts_with("hello ");
+        if link.faults().inbound_cut && !is_hello {
+            // An injected fault drops the message. A hello passes, because nothing would repeat it.
             continue;
         }
         link.record_received();
 
-        let input = if line.starts_with("hello ") {
+        let input = if is_hello {
             // The peer resends its hello when it learns its cluster ID, or may rejoin after losing its data. Forward
             // the new hello at once, because a follower may send nothing else for a long time.
             *hello = decode_resent_hello(line, hello)?;

@@ -12,6 +12,7 @@ use super::inbound::{ClientBudgets, Connection};
 use crate::node::clock::Clock;
 use crate::node::event_log::EventLog;
 use crate::node::inbox::Incoming;
+use crate::node::peers::faults::LinkFaults;
 use crate::node::peers::link::{Link, Outbound};
 use crate::node::queue::Queue;
 use crate::node::shared::Shared;
@@ -162,4 +163,14 @@ fn old_disk_can_return_on_a_new_connection() {
     let inputs = inputs_from(&node, 3, &[FIRST_HELLO, VOTE]);
 
     assert_eq!(inputs, [hello(FIRST_HELLO), vote_after(FIRST_HELLO), HUNG_UP]);
+}
+
+#[test]
+fn one_way_cut_drops_messages_but_no_hello() {
+    let node = node_with_peer();
+    node.links[&NodeId(2)].set_faults(LinkFaults { inbound_cut: true, ..LinkFaults::default() });
+
+    let inputs = inputs_from(&node, 1, &[FIRST_HELLO, VOTE, READMITTED, VOTE]);
+
+    assert_eq!(inputs, [hello(READMITTED), HUNG_UP]);
 }
