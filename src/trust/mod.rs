@@ -216,8 +216,18 @@ impl Trust {
         }
     }
 
+    /// Returns true unless `hello` repeats the last one with which the peer was trusted, or is older than that one.
+    pub(crate) fn shows_change(&self, hello: &Hello) -> bool {
+        let Some(known) = self.last_hello.get(&hello.node) else { return true };
+
+        let has_other_disk = hello.disk.id != known.disk.id;
+        let has_newer_readmission = hello.disk.since > known.disk.since;
+        let has_joined_cluster = hello.cluster.is_some() && hello.cluster != known.cluster;
+        has_other_disk || has_newer_readmission || has_joined_cluster
+    }
+
     /// Forgets that the peer is untrusted or has refused this node. Called when a connection to or from the peer
-    /// closes, and before a new hello from it is checked.
+    /// closes, and before a changed hello from it is checked.
     pub fn clear_distrust(&mut self, peer: NodeId) {
         self.untrusted.remove(&peer);
         self.refused_by.remove(&peer);

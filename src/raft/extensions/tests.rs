@@ -45,9 +45,12 @@ fn start_with_two_entries() -> Raft {
     start(Persistent { current_term: 1, entries, ..Persistent::default() })
 }
 
+fn peer_hello(cluster: Option<ClusterId>, since: EntryId) -> Hello {
+    Hello { node: PEER, size: 3, cluster, disk: Disk { id: DiskId(2), since } }
+}
+
 fn from_peer(term: Term, body: Body) -> Input {
-    let from = Hello { node: PEER, size: 3, cluster: None, disk: Disk { id: DiskId(2), since: EntryId::ZERO } };
-    Input::Message { from, message: Message { term, body } }
+    Input::Message { from: peer_hello(None, EntryId::ZERO), message: Message { term, body } }
 }
 
 fn append_entries(prev: EntryId, entries: Vec<Entry>) -> Body {
@@ -151,5 +154,31 @@ fn no_election_starts_at_the_highest_term_or_index() {
 
         assert_eq!(raft.role(), Role::Follower);
         assert!(output.errors[0].contains(reason), "{:?}", output.errors);
+    }
+}
+
+#[test]
+fn only_a_newer_hello_erases_a_refusal() {
+    let first = peer_hello(None, EntryId::ZERO);
+    let with_cluster = peer_hello(Some(ClusterId(7)), EntryId::ZERO);
+    let readmitted = peer_hello(Some(ClusterId(7)), EntryId::new(5, 1));
+    let other_disk = Hello { disk: Disk { id: DiskId(22), since: EntryId::ZERO }, ..first };
+
+    for (refuser, hello, role_after_timeout) in [
+        (with_cluster, with_cluster, Role::Follower),
+        (with_cluster, first, Role::Follower),
+        (readmitted, with_cluster, Role::Follower),
+        (first, with_cluster, Role::Candidate),
+        (with_cluster, readmitted, Role::Candidate),
+        (with_cluster, other_disk, Role::Candidate),
+    ] {
+        let mut raft = start(Persistent::default());
+        let refusal = Message { term: 1, body: Body::Refused { disk: DiskId(99) } };
+        step(&mut raft, Input::Message { from: refuser, message: refusal });
+
+        step(&mut raft, Input::Hello { hello });
+        step(&mut raft, Input::ElectionTimeout);
+
+        assert_eq!(raft.role(), role_after_timeout, "{hello:?} after {refuser:?}");
     }
 }

@@ -70,8 +70,12 @@ impl Raft {
 
     /// Handles the hello that a peer sends when this node connects to it, and again whenever that hello changes.
     pub(in crate::raft) fn on_hello(&mut self, hello: &Hello) {
-        // Forget any earlier distrust between the two nodes, and decide again from the new hello.
-        self.trust.clear_distrust(hello.node);
+        // If the peer has changed, any distrust between the two nodes is outdated. Otherwise the hello must not erase
+        // the peer's refusal, which may have overtaken it on the other connection.
+        if self.trust.shows_change(hello) {
+            self.trust.clear_distrust(hello.node);
+        }
+
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);
         }
