@@ -249,6 +249,8 @@ impl Raft {
         self.arm_check_quorum(self.config.min_election_timeout());
         // Extension (`divergence.rs`): forgets any conflict with an earlier leader's log.
         self.clear_divergence();
+        // Extension (`saved_commit.rs`): this node no longer has to catch up with an earlier leader.
+        self.leader_commit = self.commit_index();
 
         // A leader starts its term with a no-op entry (§8). Committing it also commits all earlier entries (§5.4.2).
         // Unlike the empty one in Figure 2, the first heartbeat normally carries this entry.

@@ -55,7 +55,8 @@ pub struct Raft {
     pub(super) links: BTreeMap<NodeId, PeerState>,
     /// When this node last heard from a leader, stepped down as leader, or started.
     pub(super) last_contact: Duration,
-    /// The highest commit index received from a leader. While this node catches up, `commit_index` is lower.
+    /// The latest commit index received from a leader. While this node catches up, `commit_index` is lower. It can
+    /// decrease: a node with an empty disk may hear the leader of one cluster, and then join a new cluster.
     pub(super) leader_commit: Index,
     pub(super) reporting: ReportState,
 

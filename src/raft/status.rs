@@ -7,7 +7,7 @@ use crate::event::PeerState;
 use crate::types::{Distrust, Index, NodeId};
 
 impl Raft {
-    /// Returns the highest commit index received from a leader, or this node's own if that is higher.
+    /// Returns the latest commit index received from a leader, or this node's own if that is higher.
     pub fn leader_commit(&self) -> Index {
         self.leader_commit.max(self.commit_index())
     }

@@ -72,7 +72,7 @@ status! {
     /// copy (a `local` read) may show later entries.
     "commit=" commit: Index,
     "applied=" applied: Index,
-    /// The highest commit index that this node knows of.
+    /// The latest commit index received from a leader, or this node's own if that is higher.
     "leader-commit=" leader_commit: Index,
     /// The last entry in the snapshot, or `0@0` if there is no snapshot.
     "snapshot=" snapshot: EntryId,

@@ -182,3 +182,41 @@ fn only_a_newer_hello_erases_a_refusal() {
         assert_eq!(raft.role(), role_after_timeout, "{hello:?} after {refuser:?}");
     }
 }
+
+fn heartbeat(prev: EntryId, commit: u64) -> Body {
+    Body::AppendEntries { prev, commit, heartbeat: true, round: 0, entries: Vec::new(), sum: None }
+}
+
+/// Starts a node with an empty disk, which hears the leader of a cluster that it will never join.
+fn start_beside_old_cluster() -> Raft {
+    let mut raft = start(Persistent::default());
+    step(&mut raft, from_peer(1, heartbeat(EntryId::new(99, 1), 99)));
+
+    // This is the heartbeat of a leader that is sending a snapshot.
+    step(&mut raft, from_peer(1, heartbeat(EntryId::ZERO, 0)));
+    assert_eq!(raft.leader_commit(), 99);
+    raft
+}
+
+#[test]
+fn follower_of_a_new_cluster_forgets_the_old_commit_index() {
+    let mut raft = start_beside_old_cluster();
+
+    step(&mut raft, from_peer(2, append_entries(EntryId::ZERO, vec![entry(1, 2, "grüße")])));
+    step(&mut raft, from_peer(2, heartbeat(EntryId::new(1, 2), 1)));
+
+    assert_eq!((raft.leader_commit(), raft.local_read_error()), (1, None));
+}
+
+#[test]
+fn leader_of_a_new_cluster_forgets_the_old_commit_index() {
+    let mut raft = start_beside_old_cluster();
+
+    step(&mut raft, Input::ElectionTimeout);
+    step(&mut raft, from_peer(2, Body::RequestVoteReply { granted: true }));
+    // The three batches are term 1, the vote in term 2, and the leader's first entry.
+    step(&mut raft, Input::Persisted { batch: 3 });
+    step(&mut raft, from_peer(2, Body::Matched { index: 1, round: 0 }));
+
+    assert_eq!((raft.leader_commit(), raft.local_read_error()), (1, None));
+}
