@@ -1,4 +1,4 @@
-//! Tests how the raft loop (a node's main loop) schedules its disk work, in simulated clusters without random faults.
+//! Tests how the raft loop (a node's main loop) schedules its I/O, in simulated clusters without random faults.
 //!
 //! A *sync* forces written data to the disk, and blocks the loop until it is done. Times are simulated microseconds,
 //! and a pair of times is a minimum and a maximum.
@@ -6,14 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checker::CheckMode;
+use super::io::Operation;
 use super::profile::{ELECTION_TIMEOUT, MS, Micros, Profile, between};
 use super::trace::Trace;
 use super::world::World;
 use crate::event::EventKind;
 use crate::node::inbox::Incoming;
 use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
+use crate::raft::ready::Input;
 use crate::session::change::Change;
 use crate::text::random::Random;
+use crate::types::EntryId;
+use crate::wire::peer::decode;
 
 /// The duration of a slow sync. It is chosen so that a leader that is silent for two syncs in a row exceeds the minimum
 /// election timeout, which is 60 ms here. A real node's timers are 100 times longer, so for it this would be 3.1–3.5 s.
@@ -201,4 +205,32 @@ fn corrupt_snapshot_is_replaced_once_the_disk_has_room() {
         current_snapshot(&world).is_some_and(|(new_file_number, _)| new_file_number > file_number),
         "the corrupt snapshot was not replaced"
     );
+}
+
+#[test]
+fn reply_leaves_before_the_hello_that_its_step_has_changed() {
+    let (mut world, leader) = idle_cluster(0);
+    let follower = (leader + 1) % 3;
+    world.wipe_disk(follower);
+    world.start_node(follower).unwrap();
+    let old_hello = world.disks[follower].hello();
+
+    let (node, disk) = (old_hello.node, old_hello.disk.id);
+    let readmission = format!(
+        "append-entries term=9 prev=0@0 commit=1 heartbeat=no round=0 entries=1 1@9 readmit {node} disk={disk}"
+    );
+    let input = Input::Message { from: world.disks[leader].hello(), message: decode(&readmission).unwrap() };
+    world.nodes[follower].push_to_inbox(Incoming::Input(input));
+    let process = world.nodes[follower].process.as_mut().unwrap();
+    process.run_once().unwrap();
+
+    let io = &process.replica.io;
+    let mut hellos_of_messages = Vec::new();
+    for operation in &io.operations {
+        if let Operation::Send { from, .. } = operation {
+            hellos_of_messages.push(*from);
+        }
+    }
+    assert_eq!(hellos_of_messages, [old_hello]);
+    assert_eq!(io.hello.unwrap().disk.since, EntryId::new(1, 9));
 }

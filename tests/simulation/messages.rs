@@ -35,19 +35,20 @@ impl World {
     /// be elected by the late reply. In production, the reply is lost with the closed connection.
     pub fn send_message(
         &mut self,
-        from: usize,
+        from: Hello,
         to: NodeId,
         message: &Message,
         requester_disk: Option<DiskId>,
     ) -> CheckResult {
-        self.check_sent_message(from, to, message)?;
+        let sender = to_node_index(from.node);
+        self.check_sent_message(sender, to, message)?;
 
         let is_reply = message.body.kind() == Kind::Answer;
         let requester_disk = if is_reply { requester_disk } else { None };
         self.transmit(from, to, message, requester_disk)?;
 
         if chance_per_mille(&mut self.rng, self.profile.extra_append_rate)
-            && let Some(extra) = self.random_append_entries(from, message)
+            && let Some(extra) = self.random_append_entries(sender, message)
         {
             self.transmit(from, to, &extra, None)?;
         }
@@ -71,12 +72,12 @@ impl World {
     /// unless the message is a reply.
     pub fn transmit(
         &mut self,
-        from: usize,
+        from: Hello,
         to: NodeId,
         message: &Message,
         requester_disk: Option<DiskId>,
     ) -> CheckResult {
-        let sender = self.nodes[from].id;
+        let sender = from.node;
         let link = self.network.link_index(sender, to);
         let delivery_delays = self.network.delivery_delays(link, self.now, &self.profile, &mut self.rng);
 
@@ -89,7 +90,7 @@ impl World {
         let line: Rc<str> = Rc::from(self.encode_buffer.as_str());
 
         for network_delay in delivery_delays {
-            let packet = Packet { from: self.disks[from].hello(), requester_disk, line: line.clone() };
+            let packet = Packet { from, requester_disk, line: line.clone() };
             self.schedule(network_delay, SimEvent::DeliverPacket { to: to_node_index(to), packet });
         }
         Ok(())

@@ -53,8 +53,8 @@ impl World {
 
         match operation {
             // Output to peers, clients and the terminal.
-            Operation::Send { to, message, requester_disk } => {
-                self.send_message(node_index, to, &message, requester_disk)?;
+            Operation::Send { from, to, message, requester_disk } => {
+                self.send_message(from, to, &message, requester_disk)?;
             }
             Operation::Reply { to, reply_lines } => self.replay_reply(node_index, to, reply_lines),
             Operation::Print(event) => self.replay_print(node_index, event)?,
@@ -82,7 +82,7 @@ impl World {
             // Jobs for the background threads (`snapshots.rs`).
             Operation::WriteSnapshot(snapshot) => self.schedule_write_snapshot(node_index, snapshot)?,
             Operation::VerifySnapshot => self.queue_verification_result(node_index),
-            Operation::SendChunk(chunk) => self.schedule_send_chunk(node_index, chunk),
+            Operation::SendChunk(from, chunk) => self.schedule_send_chunk(node_index, from, chunk),
             Operation::StoreChunk(chunk) => self.schedule_store_chunk(node_index, chunk),
 
             Operation::EndOfStep => {}

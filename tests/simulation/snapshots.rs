@@ -16,8 +16,8 @@ use crate::node::inbox::SnapshotResult;
 use crate::node::raft_loop::io::Item;
 use crate::raft::ready::Input;
 use crate::store::snapshot;
-use crate::types::SnapshotMeta;
 use crate::types::message::{Body, Message, SendChunk, StoreChunk};
+use crate::types::{Hello, SnapshotMeta};
 
 /// What a thread puts into the inbox of the node's main loop. `poll_node` then lets the loop run.
 type Report = Item<SimIo>;
@@ -62,15 +62,15 @@ impl World {
     }
 
     /// Schedules the sending of a chunk, or randomly drops it to imitate a lost connection or a full queue.
-    pub fn schedule_send_chunk(&mut self, node_index: usize, chunk: SendChunk) {
+    pub fn schedule_send_chunk(&mut self, node_index: usize, from: Hello, chunk: SendChunk) {
         if !chance_per_mille(&mut self.rng, self.profile.chunk_loss_rate) {
             let delay = between(&mut self.rng, (0, self.profile.chunk_delay));
-            self.schedule_task(delay, node_index, NodeTask::SendChunk(chunk));
+            self.schedule_task(delay, node_index, NodeTask::SendChunk(from, chunk));
         }
     }
 
     /// Reads a chunk from the snapshot file and sends it, unless the snapshot has been replaced.
-    pub fn send_chunk(&mut self, node_index: usize, chunk: SendChunk) -> CheckResult {
+    pub fn send_chunk(&mut self, node_index: usize, from: Hello, chunk: SendChunk) -> CheckResult {
         let SendChunk { to, term, meta, offset, bytes: max_chunk_len } = chunk;
         let Some(file) = self.disks[node_index].newest_snapshot() else { return Ok(()) };
         if file.meta != meta {
@@ -91,7 +91,7 @@ impl World {
         let message = Message { term, body: Body::InstallSnapshot { meta, offset, data } };
         // A chunk is not a reply, so its delivery does not depend on which disk the receiver has.
         let requester_disk = None;
-        self.transmit(node_index, to, &message, requester_disk)
+        self.transmit(from, to, &message, requester_disk)
     }
 
     /// Schedules the storing of a received chunk. One thread stores all chunks, so each waits for the previous chunk.

@@ -37,7 +37,7 @@ pub trait Network {
     /// not elect the new one. With `None`, the id is unknown, and is not checked.
     fn send(&mut self, to: NodeId, message: Message, requester_disk: Option<DiskId>);
     /// Sets the *hello*, the line with which this node introduces itself on each connection. If it differs from the
-    /// previous hello, the peers are told.
+    /// previous hello, the peers are told. If it names a newer readmission, no earlier message may follow it.
     fn set_hello(&mut self, hello: Hello);
     /// Returns whether a majority of the nodes rejects this node's connections, because its data belongs to another
     /// cluster, or because another process has its node id.

@@ -35,6 +35,7 @@ mod tests {
         let (mut inputs, mut message_count) = (vec![(0, input)], 0);
         while !inputs.is_empty() {
             let (node, input) = inputs.remove(0);
+            let from = nodes[node].hello();
             let (mut outbox, unsynced) = nodes[node].step(now, vec![input]).split_at_sync();
             for effect in unsynced.after_sync() {
                 match effect {
@@ -44,7 +45,6 @@ mod tests {
                 }
             }
             message_count += outbox.len();
-            let from = nodes[node].hello();
             inputs
                 .extend(outbox.into_iter().map(|(to, message)| (to.0 as usize - 1, Input::Message { from, message })));
         }

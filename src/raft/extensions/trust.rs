@@ -19,8 +19,11 @@ use crate::types::message::{Body, Kind, Message};
 use crate::types::{Command, DiskId, EntryId, Hello, Identity, Index, NodeId, Record, Role, Term, Token};
 
 impl Raft {
-    /// Returns the handshake line that this node sends on each connection. Send it only after the last step is synced,
-    /// because it may contain state from that step.
+    /// Returns the handshake line that this node sends on each connection, and again whenever it changes.
+    ///
+    /// **The messages of a step belong to the hello from before that step.** Announce a changed hello only after the
+    /// step is synced, and its messages are sent. If a message is still queued when a hello with a newer `disk.since`
+    /// is sent, drop the message. Otherwise a peer could count a vote that this node granted before its readmission.
     pub fn hello(&self) -> Hello {
         self.trust.hello()
     }

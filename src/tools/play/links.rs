@@ -40,7 +40,7 @@ impl VirtualCluster {
         self.work_used += line.len();
 
         // Each message carries the sender's handshake (`hello`), which a real node sends once per connection.
-        let hello = self.hello(from);
+        let Some(hello) = self.node(from).hello_before_step else { unreachable!("only a step sends messages") };
         let id = self.new_message_id();
         self.in_flight.push(Envelope { id, link, hello, line });
     }

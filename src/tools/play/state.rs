@@ -92,6 +92,8 @@ pub struct VirtualNode {
     // The running process.
     /// `None` while the node is down.
     pub raft: Option<Raft>,
+    /// The node's handshake line from before its latest step. The messages of that step belong to it.
+    pub hello_before_step: Option<Hello>,
     /// The state machine.
     pub store: Store,
     /// The pending client requests. Each client is identified by the text of its request, such as `append "SET 5"`.
@@ -131,6 +133,7 @@ impl VirtualNode {
             snapshot: None,
             timeout_count: 0,
             raft: None,
+            hello_before_step: None,
             store: Store::new(),
             requests: Requests::new(cluster),
             inbox: Vec::new(),
