@@ -220,3 +220,35 @@ fn leader_of_a_new_cluster_forgets_the_old_commit_index() {
 
     assert_eq!((raft.leader_commit(), raft.local_read_error()), (1, None));
 }
+
+/// Returns a message of term 2, from a peer whose hello says that it was readmitted in `readmit_term`.
+fn from_readmitted_peer(readmit_term: Term, body: Body) -> Input {
+    let from = peer_hello(Some(ClusterId(7)), EntryId::new(5, readmit_term));
+    Input::Message { from, message: Message { term: 2, body } }
+}
+
+#[test]
+fn vote_from_before_the_announced_readmission_is_dropped() {
+    for (readmit_term, role) in [(1, Role::Leader), (2, Role::Candidate), (3, Role::Candidate)] {
+        let mut raft = start_with_two_entries();
+        step(&mut raft, Input::ElectionTimeout);
+
+        step(&mut raft, from_readmitted_peer(readmit_term, Body::RequestVoteReply { granted: true }));
+
+        assert_eq!(raft.role(), role, "readmitted in term {readmit_term}");
+    }
+}
+
+#[test]
+fn acknowledgement_from_before_the_announced_readmission_is_dropped() {
+    for (readmit_term, commit_index) in [(1, 3), (2, 3), (3, 0)] {
+        let mut raft = start_with_two_entries();
+        step(&mut raft, Input::ElectionTimeout);
+        step(&mut raft, from_peer(2, Body::RequestVoteReply { granted: true }));
+        step(&mut raft, Input::Persisted { batch: 2 });
+
+        step(&mut raft, from_readmitted_peer(readmit_term, Body::Matched { index: 3, round: 0 }));
+
+        assert_eq!(raft.commit_index(), commit_index, "readmitted in term {readmit_term}");
+    }
+}

@@ -34,6 +34,11 @@ impl Raft {
         let trusted_message = self.config.rules.heeds(message, is_trusted);
         let Some(message) = trusted_message else { return };
 
+        // A sender of release 0.12.0 or earlier does not drop such a message itself (see `Raft::hello`).
+        if predates_readmission(&message, hello.disk.since) {
+            return;
+        }
+
         let term = self.current_term();
         if message.term > term.saturating_add(MAX_TERM_JUMP) {
             self.report_error(format!(
@@ -124,4 +129,11 @@ impl Raft {
         }
         Ok(())
     }
+}
+
+/// Returns true if the term shows that `message` is from before the entry `since` has readmitted its sender. A node
+/// with that entry has reached its term, and votes only in later ones.
+fn predates_readmission(message: &Message, since: EntryId) -> bool {
+    let is_vote = matches!(message.body, Body::RequestVoteReply { granted: true });
+    if is_vote { message.term <= since.term } else { message.term < since.term }
 }
