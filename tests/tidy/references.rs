@@ -219,6 +219,7 @@ fn page_and_section_exist(page_path: &str, section: Option<&str>) -> bool {
 #[test]
 fn pages_and_sections_named_by_releases_exist() {
     for (page, text) in [
+        ("data", "# A conflicting log\n"),
         ("data", "# A missing entry\n"),
         ("data", "# Copies of a running cluster\n"),
         ("data", "# Data of two clusters\n"),

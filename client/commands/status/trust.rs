@@ -100,7 +100,7 @@ fn describe_log_problems(statuses: &[&NodeStatus]) -> String {
         if status.has_conflicting_log() {
             lines += &format!(
                 "{node} has a log that conflicts with the leader's, and accepts no entries; do not delete its data: \
-                 see \"Copies of a running cluster\" in client/docs/data.md\n"
+                 see \"A conflicting log\" in client/docs/data.md\n"
             );
         } else if status.has_missing_entry() {
             lines += &format!(

@@ -192,7 +192,7 @@ impl Raft {
         if self.diverged_at.is_none() {
             self.report_error(format!(
                 "leader {leader} has a conflicting log: {description}. This node keeps its data and accepts no \
-                 entries. Do not delete its data; see \"Copies of a running cluster\" in client/docs/data.md"
+                 entries. Do not delete its data; see \"A conflicting log\" in client/docs/data.md"
             ));
         }
         self.refuse_without_report(leader, leader_entry);

@@ -52,7 +52,10 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let stdout = client_harness::utf8(&status.stdout);
     assert!(
-        stdout.contains("\nnode_3 has a log that conflicts with the leader's, and accepts no entries; "),
+        stdout.contains(
+            "\nnode_3 has a log that conflicts with the leader's, and accepts no entries; do not delete its data: see \
+             \"A conflicting log\""
+        ),
         "{stdout}"
     );
     // Kill the other follower (node 1 or 2), so that a commit needs node_3. The append must then fail.
