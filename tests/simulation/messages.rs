@@ -14,7 +14,8 @@ use crate::types::message::{Body, Kind, Message};
 use crate::types::{DiskId, EntryId, Hello, NodeId};
 use crate::wire::{self, peer};
 
-use super::checker::{CheckResult, fail};
+use super::bugs::Mutant;
+use super::checker::{CheckMode, CheckResult, fail};
 use super::node::to_node_index;
 use super::profile::chance_per_mille;
 use super::world::{SimEvent, World};
@@ -148,7 +149,12 @@ impl World {
                 return fail("codec", format!("{sender} sent {:?}, which cannot be decoded: {error}", packet.line));
             }
         };
-        let item = Incoming::Input(Input::Message { from: packet.from, message });
+
+        let from = self.hello_on_arrival(&packet);
+        if self.check_mode == CheckMode::WhiteBox {
+            check_not_older_than_hello(&message, &from)?;
+        }
+        let item = Incoming::Input(Input::Message { from, message });
 
         // If the sender has lost its disk since it sent the message, then its old process has ended. A real receiver
         // would read the message, and then find the connection closed. `push_to_inbox` queues both inputs even if the
@@ -162,4 +168,25 @@ impl World {
 
         self.deliver(to, item)
     }
+
+    /// Returns the hello by which the receiver judges the packet. Only a deliberate bug makes that a later one.
+    fn hello_on_arrival(&self, packet: &Packet) -> Hello {
+        let disk = &self.disks[to_node_index(packet.from.node)];
+        if self.mutant == Some(Mutant::HelloOvertakes) && disk.id == packet.from.disk.id {
+            return disk.hello();
+        }
+        packet.from
+    }
+}
+
+/// A hello's `since` is the entry that has readmitted the sender. A node with that entry has reached its term, and may
+/// vote only in later ones. So a lower term proves that the message is from before the readmission.
+fn check_not_older_than_hello(message: &Message, hello: &Hello) -> CheckResult {
+    let since = hello.disk.since;
+    let is_vote = message.body == Body::RequestVoteReply { granted: true };
+    let lowest_term = if is_vote { since.term + 1 } else { since.term };
+    if message.term < lowest_term {
+        return fail("not older than its hello", format!("{} sends {message:?} with since={since}", hello.node));
+    }
+    Ok(())
 }

@@ -268,4 +268,15 @@ mutants! {
             own_identity.clone()
         }
     }
+
+    /// Simulator: a message from before a node's readmission arrives after the handshake that announces the
+    /// readmission. Version 0.12.0 had this bug.
+    HelloOvertakes {}
+
+    /// A node repeats its vote without checking the candidate's log again. Version 0.12.0 had this bug.
+    RepeatedVoteUnchecked {
+        fn checks_logs_after_voting(&self) -> bool {
+            false
+        }
+    }
 }
