@@ -69,7 +69,7 @@ pub struct Checker {
     /// The result of applying each committed entry to `reference_store`.
     apply_results: Vec<Applied>,
     /// The reference state machine, which has applied all committed entries.
-    reference_store: Store,
+    pub reference_store: Store,
     /// Every string that was written to `reference_store`, and the entry that wrote it.
     written_strings: HashMap<Arc<str>, EntryId>,
     key_versions: KeyVersions,
