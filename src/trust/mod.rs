@@ -150,8 +150,11 @@ impl Trust {
             let is_committed = claimed_readmit >= pending_readmit;
 
             // Example: this node appends the Readmit 7@2 for node_3, and crashes before sending it. node_3 gets its old
-            // disk back, and becomes leader in term 3. Its log cannot hold a pending 7@2, or node_3 would distrust
-            // itself, so 7@2 was not committed. This node must accept node_3's entries, or it would keep 7@2 forever.
+            // disk back, and becomes leader in term 3. This node must accept node_3's entries, or it would keep 7@2
+            // forever.
+            //
+            // A later term does not prove that 7@2 is gone: if another node has it, a later leader may still commit it,
+            // as in Figure 8. So the sender's disk is checked below, and Raft checks its term and its log as usual.
             let is_abandoned = log_term > pending_readmit.term;
 
             if !is_committed && !is_abandoned {

@@ -9,6 +9,10 @@
 //! A node whose log lacks the saved entry waits for it. It follows a leader as usual, but votes as if it still had the
 //! entry, and never becomes a candidate. The wait ends when the entry is recovered or definitely lost. See Alagappan et
 //! al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018).
+//!
+//! Unlike Raft itself, this assumes that a peer's messages arrive in order, as they do over TCP. A vote request shows
+//! where its sender's log ends. A late copy of an old request would suggest that the sender lacks an entry which it has
+//! appended since, and this node could give that entry up.
 
 use std::collections::BTreeSet;
 

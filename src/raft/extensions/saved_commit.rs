@@ -16,6 +16,9 @@ impl Raft {
     /// Takes the contents of the file `committed`: the entry `last`, and the checksum of the log up to it. Call it
     /// before the first `step`. If the log lacks the entry, the node waits to receive it again, and that `step` reports
     /// an error. It does not wait for an entry that the snapshot has replaced.
+    ///
+    /// The wait is safe only if each peer's messages arrive in order, as over TCP, and none from before the restart.
+    /// An outdated vote request could otherwise make the node give up an entry that the peer has.
     pub fn restore_committed(&mut self, last: EntryId, checksum: u32) {
         if self.log.has_with_checksum(last, checksum) {
             self.saved_commit = SavedCommit::UpTo(last.index);
