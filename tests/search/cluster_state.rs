@@ -166,9 +166,8 @@ impl ClusterState {
         let snapshot = None;
         let (mut raft, ready) = Raft::new(node.config.clone(), node.disk.clone(), snapshot, NOW);
         raft.set_window(window);
-        let hello = raft.hello();
         node.raft = Some(raft);
-        if let Some(input) = self.handle_ready(hello, ready) {
+        if let Some(input) = self.handle_ready(id, ready) {
             self.step(id, input);
         }
 
@@ -208,23 +207,18 @@ impl ClusterState {
         let mut next_input = Some(input);
         while let Some(input) = next_input {
             let Some(raft) = &mut self.node_mut(id).raft else { return };
-            let hello = raft.hello();
             let ready = raft.step(NOW, vec![input]);
-            next_input = self.handle_ready(hello, ready);
+            next_input = self.handle_ready(id, ready);
         }
     }
 
     /// Carries out `ready`, the output of one step of the algorithm. Returns the input for a follow-up step, if one is
     /// needed. The order is that of a real node, but the disk write takes no time.
-    ///
-    /// `hello` is the node's handshake from before the step.
-    fn handle_ready(&mut self, hello: Hello, ready: Ready) -> Option<Input> {
-        let id = hello.node;
-
+    fn handle_ready(&mut self, id: NodeId, ready: Ready) -> Option<Input> {
         // 1. Send the messages that need not wait for the disk: a leader's AppendEntries.
         let (early_messages, unsynced) = ready.split_at_sync();
         for (to, message) in early_messages {
-            self.send(hello, to, message);
+            self.send(id, to, message);
         }
 
         // 2. Write the changes to the persistent state.
@@ -238,7 +232,7 @@ impl ClusterState {
         let mut next_input = None;
         for effect in unsynced.after_sync() {
             match effect {
-                Effect::Send(to, message) => self.send(hello, to, message),
+                Effect::Send(to, message) => self.send(id, to, message),
                 Effect::Log(event) => self.events.push(event),
                 Effect::Step(input) => next_input = Some(input),
                 // The model has no clock, snapshots or state machine, and does not reply to clients.
@@ -248,13 +242,17 @@ impl ClusterState {
         next_input
     }
 
-    /// Puts the message in flight, unless its receiver is down.
-    fn send(&mut self, hello: Hello, to: NodeId, message: Message) {
+    /// Puts the message in flight, unless its sender or its receiver is down.
+    fn send(&mut self, from: NodeId, to: NodeId, message: Message) {
+        let Some(sender) = self.raft(from) else { return };
         if self.raft(to).is_none() {
             return;
         }
 
-        let envelope = Envelope { link: (hello.node, to), hello, message, cached_hashes: OnceCell::new() };
+        // A node announces the id of its cluster only after storing it. In the middle of a step, it may know an id that
+        // is not stored yet, so take the id from its disk.
+        let hello = Hello { cluster: self.nodes[&from].disk.identity.cluster, ..sender.hello() };
+        let envelope = Envelope { link: (from, to), hello, message, cached_hashes: OnceCell::new() };
         self.in_flight.push(envelope.into());
     }
 

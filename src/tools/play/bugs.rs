@@ -93,20 +93,30 @@ impl Rules for Bug {
 mod tests {
     use crate::play::story;
 
+    fn assert_claims_hold(commands: &str) {
+        let played = story(&commands.replace(';', "\n"));
+        assert_eq!(played.wrong, None);
+        assert_eq!(played.failed_claims(), [""; 0], "{commands}");
+    }
+
     /// Stored solutions of a level rely on these votes.
     #[test]
     fn votes_twice_grants_later_requests_without_comparing_logs() {
         let first_vote_for_node_2 = "duplicate 2->3; deliver 2->3.1; drop 3->2;";
         for opening in ["", first_vote_for_node_2] {
-            let text = format!(
+            assert_claims_hold(&format!(
                 "lab 3 pre-vote=off bug=1; timer 1; timer 2; {opening} deliver 1->3; deliver 3->1; deliver 1->3;
                  see 3: APPEND; deliver 2->3; deliver 3->2; see judge: election-safety"
-            );
-
-            let played = story(&text.replace(';', "\n"));
-
-            assert_eq!(played.wrong, None);
-            assert_eq!(played.failed_claims(), [""; 0], "{text}");
+            ));
         }
+    }
+
+    /// Two leaders commit different cluster ids. These claims have held in earlier releases.
+    #[test]
+    fn reply_carries_the_cluster_id_that_its_step_has_committed() {
+        assert_claims_hold("lab 3 pre-vote=off bug=2; timer 2; deliver 2->1; timer 3; timer 1; deliver; see 1: ERROR");
+        assert_claims_hold(
+            "lab 5 pre-vote=off bug=1; timer 5; timer 3; deliver; timer 1; deliver; never 1: REPLICATED node_3",
+        );
     }
 }

@@ -10,8 +10,8 @@ use super::members::Direction;
 use super::network;
 use super::state::{Envelope, TraceItem, VirtualCluster};
 use crate::raft::ready::Input;
-use crate::types::NodeId;
 use crate::types::message::{Body, Message};
+use crate::types::{Hello, NodeId};
 use crate::wire::peer;
 
 /// The maximum number of deliveries, and of timer firings, in one command. It stops endless message storms.
@@ -40,7 +40,11 @@ impl VirtualCluster {
         self.work_used += line.len();
 
         // Each message carries the sender's handshake (`hello`), which a real node sends once per connection.
-        let Some(hello) = self.node(from).hello_before_step else { unreachable!("only a step sends messages") };
+        // As on a real node, a readmission must not apply to the messages of its own step (`Raft::hello`). The cluster
+        // id may: it makes no node trusted, and the output of stored stories with two leaders depends on it.
+        let disk = self.node(from).disk_before_step;
+        let hello = Hello { disk, ..self.hello(from) };
+
         let id = self.new_message_id();
         self.in_flight.push(Envelope { id, link, hello, line });
     }

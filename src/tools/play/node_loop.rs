@@ -41,7 +41,7 @@ impl VirtualCluster {
         }
 
         let inputs = std::mem::take(&mut node.inbox);
-        node.hello_before_step = Some(raft.hello());
+        node.disk_before_step = raft.hello().disk;
         let ready = raft.step(time_after_step, inputs);
         self.now = time_after_step;
         self.spend_work_budget(STEP_COST)?;

@@ -18,7 +18,7 @@ use crate::raft::{Config, Raft};
 use crate::requests::Requests;
 use crate::settings::cluster::Cluster;
 use crate::store::Store;
-use crate::types::{EntryId, Hello, NodeId, Persistent, SnapshotMeta};
+use crate::types::{Disk, EntryId, Hello, NodeId, Persistent, SnapshotMeta};
 
 /// A message in flight, with its sender and receiver.
 #[derive(Clone, Debug)]
@@ -92,8 +92,8 @@ pub struct VirtualNode {
     // The running process.
     /// `None` while the node is down.
     pub raft: Option<Raft>,
-    /// The node's handshake line from before its latest step. The messages of that step belong to it.
-    pub hello_before_step: Option<Hello>,
+    /// The disk id and the readmission in the node's handshake before its latest step.
+    pub disk_before_step: Disk,
     /// The state machine.
     pub store: Store,
     /// The pending client requests. Each client is identified by the text of its request, such as `append "SET 5"`.
@@ -127,13 +127,14 @@ impl VirtualNode {
     /// Creates a stopped node with an empty disk.
     pub fn new(config: Config) -> VirtualNode {
         let cluster = Cluster::of_size(config.size).unwrap_or_else(|error| unreachable!("{error}"));
+        let disk_before_step = Disk { id: config.disk, since: EntryId::ZERO };
         VirtualNode {
             config,
             synced: Persistent::default(),
             snapshot: None,
             timeout_count: 0,
             raft: None,
-            hello_before_step: None,
+            disk_before_step,
             store: Store::new(),
             requests: Requests::new(cluster),
             inbox: Vec::new(),
