@@ -27,8 +27,8 @@ struct NewestConnection {
 }
 
 impl Forwarder {
-    /// Records a new connection. If the peer now has another disk, forwards the hello, because a follower may send
-    /// nothing else for a long time.
+    /// Records a new connection. If its hello has another disk or readmission, forwards that hello, because a follower
+    /// may send nothing else for a long time.
     pub fn on_connected(&self, inbox: &Inbox, conn_id: u64, hello: Hello) {
         let mut newest = unpoisoned(self.newest.lock());
         if newest.is_some_and(|newest| newest.conn_id > conn_id) {

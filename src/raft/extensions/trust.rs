@@ -71,7 +71,7 @@ impl Raft {
         }
     }
 
-    /// Handles the hello that a peer sends when this node connects to it, and again whenever that hello changes.
+    /// Handles a hello that comes without a message: after a handshake, or because it has changed.
     pub(in crate::raft) fn on_hello(&mut self, hello: &Hello) {
         // If the peer has changed, any distrust between the two nodes is outdated. Otherwise the hello must not erase
         // the peer's refusal, which may have overtaken it on the other connection.

@@ -34,7 +34,8 @@ impl Raft {
         let trusted_message = self.config.rules.heeds(message, is_trusted);
         let Some(message) = trusted_message else { return };
 
-        // A sender of release 0.12.0 or earlier does not drop such a message itself (see `Raft::hello`).
+        // The sender should have dropped such a message (`Raft::hello`). Releases up to 0.12.0 do not, so this is not
+        // reported as an error.
         if predates_readmission(&message, hello.disk.since) {
             return;
         }
