@@ -19,7 +19,7 @@
   const {
     citesActiveLeader, hasClientString, isElected, isNetworkFault, isPause, isRejection, lastEntryOf, stoppedNodeId,
   } = lineKinds;
-  const { shorten } = phrases;
+  const { listIds, shorten } = phrases;
   const { describeCrash, describeLine } = sentences;
   /**
    * @typedef {import('./types.js').Line} Line
@@ -49,6 +49,13 @@
    * @property {(state: State) => Description} describe takes the state that the page shows, because the description can
    *   change after the event: an appended string is committed later, for example
    */
+
+  const START_WORDINGS = {
+    first: { singular: 'started', plural: 'started' },
+    withoutLog: { singular: 'restarted', plural: 'restarted' },
+    withLog: { singular: 'restarted with its log', plural: 'restarted with their logs' },
+    emptyDisk: { singular: 'started with an empty disk', plural: 'started with empty disks' },
+  };
 
   // --- Finding the last event
 
@@ -195,7 +202,7 @@
 
       case 'string': return (state) => ({ summary: describeString(line, state) });
       case 'truncate': return (state) => ({ summary: describeTruncation(line, state) });
-      case 'start': return (state) => describeStart(line, state);
+      case 'start': return (state) => ({ summary: describeStarts(startsUpTo(tape, line), state) });
       default: return (state) => ({ summary: describeLine(line, state) });
     }
   }
@@ -229,22 +236,40 @@
   }
 
   /**
-   * @param {Line} line
-   * @param {State} state
-   * @returns {Description}
+   * Returns this START line, and those that precede it with no heartbeat or election in between.
+   * @param {Tape} tape
+   * @param {Line} lastStart
    */
-  function describeStart(line, state) {
-    const { node: id, term, last: lastEntry, snapshot } = line;
-    if (line === state.nodes[id - 1].wiped) return { summary: `node_${id} started with an empty disk.` };
+  function startsUpTo(tape, lastStart) {
+    const starts = [lastStart];
+    for (const line of linesBefore(tape, lastStart, MAX_ELECTION_LINES).reverse()) {
+      if (line.kind === 'beatSent' || line.kind === 'voteSelf') break;
+      if (line.kind === 'start') starts.push(line);
+    }
+    return starts;
+  }
 
-    const hasEntries = Boolean(lastEntry?.i);
-    if (!hasEntries) return { summary: term ? `node_${id} restarted.` : `node_${id} started.` };
+  /**
+   * Describes the newest start, and names the other running nodes that have started in the same way.
+   * @param {Line[]} starts the newest first
+   * @param {State} state
+   */
+  function describeStarts([newest, ...earlier], state) {
+    const wording = startWording(newest, state);
+    const others = earlier.filter((line) => state.nodes[line.node - 1].up && startWording(line, state) === wording);
 
-    // After a restart, commitIndex begins at the last index of the snapshot.
-    return {
-      summary: `node_${id} restarted with its log.`,
-      details: `commitIndex is volatile: the restart reset it to ${snapshot.i}.`,
-    };
+    const ids = new Set([newest, ...others].map((line) => line.node));
+    return `${listIds([...ids])} ${ids.size > 1 ? wording.plural : wording.singular}.`;
+  }
+
+  /**
+   * @param {Line} start
+   * @param {State} state
+   */
+  function startWording(start, state) {
+    if (start === state.nodes[start.node - 1].wiped) return START_WORDINGS.emptyDisk;
+    if (start.last?.i) return START_WORDINGS.withLog;
+    return start.term ? START_WORDINGS.withoutLog : START_WORDINGS.first;
   }
 
   // --- Nodes that run a student's program

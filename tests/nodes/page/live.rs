@@ -84,8 +84,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     // focus to the node. The key sequence below activates "Cut off".
     cluster.kill(old_leader);
     cluster.start_node(old_leader);
-    browser
-        .wait_until(&caption_contains(&format!("node_{old_leader} restarted with its log. commitIndex is volatile")));
+    browser.wait_until(&caption_contains(&format!("node_{old_leader} restarted with its log. node_")));
     let node_element = format!("document.querySelector('[data-node=\"{old_leader}\"]')");
     browser.run_script(&format!("{node_element}.focus()"));
     browser.press_keys(&format!("{ENTER}{TAB}{ENTER}"));
@@ -163,7 +162,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         ),
         (
             format!("{elect_node_1}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
-            "the restart reset it to 0. node_1 is the leader of term 1.",
+            "node_3 restarted with its log. node_1 is the leader of term 1.",
             &["node_3 restarted", "received the entries that it lacked, up to index 3"],
         ),
         (

@@ -26,6 +26,7 @@ mod projector;
 mod recorded_story;
 mod restarts;
 mod saved;
+mod sentences;
 mod stability;
 #[cfg(all(feature = "exam", unix))] // these tests run students' Python nodes, which is not supported on Windows
 mod student;

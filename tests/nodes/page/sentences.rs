@@ -1,0 +1,32 @@
+//! Tests what the page's sentences suggest when they are read together. `why` and `truth` check each one alone.
+
+use super::play::open_story;
+use super::*;
+
+/// Plays these commands, which are separated by `; `, after node_1 has been elected.
+fn play(browser: &Browser, commands: &str) {
+    let story = format!("lab 3 pre-vote=off; timer 1; deliver; {commands}");
+    let change = format!("Page.run.story.play.change({story:?}.split('; '), true)");
+    assert_eq!(browser.run_script(&format!("return Page.run.story.play.next(() => {change})")), "true", "{story}");
+}
+
+#[track_caller]
+fn assert_headline(browser: &Browser, expected: &str) {
+    browser.wait_until(&format!("document.querySelector('#caption .words').textContent === {expected:?}"));
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn headline_and_steps_suggest_nothing_false() {
+    let browser = Browser::start();
+    let _client = open_story(&browser, "#start");
+    let no_leader = "There is no leader. A follower may start an election when its election timeout expires.";
+
+    // Nodes that restart together are named together.
+    play(&browser, "crash 1 2 3; restart 1; restart 3; restart 2");
+    assert_headline(&browser, &format!("node_1, node_2 and node_3 restarted with their logs. {no_leader}"));
+    play(&browser, "crash 2; restart 2; run 3s; crash 3; restart 3; run 3s");
+    assert_headline(&browser, "node_3 restarted with its log. node_1 is the leader of term 1.");
+
+    assert_no_page_errors(&browser);
+}
