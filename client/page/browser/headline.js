@@ -26,8 +26,8 @@
 
   /**
    * The first case that applies decides:
-   * 1. The chosen line counts a majority: only the opening. A reason could say "…, but node_1 has not committed it",
-   *    although the node may do that in its very next line.
+   * 1. The chosen line counts a majority, or commits an entry: only the opening. A reason could say "…, but node_1 has
+   *    not committed it", although the node does that in the same step, and prints it in its next line.
    *      "node_1 counted 2 of 3 replicas of entry 2: a majority."
    * 2. The chosen line is of a candidate, and the reason describes that candidate: only the reason. A line in which the
    *    candidate denies its own vote to another node is an exception, because the reason does not cover it.
@@ -42,7 +42,8 @@
    * @returns {string}
    */
   function headline(state, event, chosenLine) {
-    if (chosenLine && countsMajority(chosenLine)) return describeLine(chosenLine, state);
+    const standsAlone = chosenLine && (countsMajority(chosenLine) || chosenLine.kind === 'commit');
+    if (standsAlone) return describeLine(chosenLine, state);
 
     const blockingReason = why.blockingReason(state);
     const isLineOfCandidate = chosenLine && chosenLine.node === blockingReason?.candidateId;

@@ -28,5 +28,10 @@ fn headline_and_steps_suggest_nothing_false() {
     play(&browser, "crash 2; restart 2; run 3s; crash 3; restart 3; run 3s");
     assert_headline(&browser, "node_3 restarted with its log. node_1 is the leader of term 1.");
 
+    // node_2 commits "grüße" together with its own no-op (§5.4.2), but prints a line for each.
+    play(&browser, "append 1 \"grüße\"; deliver 1->2 1->3; crash 1; timer 2; deliver");
+    browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.last.i === 2))");
+    assert_headline(&browser, "node_2 committed \"grüße\".");
+
     assert_no_page_errors(&browser);
 }
