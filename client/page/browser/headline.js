@@ -50,8 +50,32 @@
     if (isLineOfCandidate && chosenLine.kind !== 'denied') return join(...blockingReason.sentences);
 
     const opening = chooseOpening(state, event, chosenLine, Boolean(blockingReason));
-    const reason = blockingReason ?? chooseRemark(state, event, chosenLine, opening);
+    const recentState = opening ? withoutEventsBefore(opening.line, state) : state;
+    const reason = why.blockingReason(recentState) ?? chooseRemark(recentState, event, chosenLine, opening);
     return opening ? combine(state, opening, reason) : join(...reason.sentences);
+  }
+
+  /**
+   * Returns a copy of the state without the step-downs and denied votes that precede the opening. In a sentence after
+   * the opening, they would read as its result. An opening about a denied vote keeps them, because they explain it.
+   * @param {Line} opening
+   * @param {State} state
+   * @returns {State}
+   */
+  function withoutEventsBefore(opening, state) {
+    if (opening.kind === 'denied' || opening.kind === 'refused') return state;
+
+    /** @param {Line | boolean | null} value */
+    const isOldLine = (value) => typeof value === 'object' && value !== null && value.n < opening.n;
+
+    const nodes = state.nodes.map((node) => {
+      const steppedDown = isOldLine(node.steppedDown) ? null : node.steppedDown;
+      const denials = Object.entries(node.denials).filter(([, line]) => !isOldLine(line));
+      // `false` is a denied vote without its line.
+      const ballots = Object.entries(node.ballots).map(([id, ballot]) => [id, isOldLine(ballot) ? false : ballot]);
+      return { ...node, steppedDown, denials: Object.fromEntries(denials), ballots: Object.fromEntries(ballots) };
+    });
+    return { ...state, nodes };
   }
 
   /**

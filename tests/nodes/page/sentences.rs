@@ -33,5 +33,13 @@ fn headline_and_steps_suggest_nothing_false() {
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.kind === 'commit' && l.last.i === 2))");
     assert_headline(&browser, "node_2 committed \"grüße\".");
 
+    // A step-down or a denial that precedes the last event is not its result.
+    play(&browser, "timer 3; deliver 3->1 3->2; deliver 1->3 2->3; crash 3");
+    assert_headline(&browser, &format!("The leader, node_3, stopped. {no_leader}"));
+    play(&browser, "append 1 x; deliver 1->2; drop 1->3; timer 3; deliver 3->2; deliver 2->3");
+    browser.wait_until(&caption_contains("node_2 denied node_3's vote request"));
+    browser.run_script("Page.run.story.play.act('crash 1')");
+    browser.wait_until(&caption_contains("stopped. node_3 is a candidate in term 2."));
+
     assert_no_page_errors(&browser);
 }
