@@ -9,7 +9,7 @@
   const {
     electionSteps, entrySteps, lineKinds, linesAfter, linesBefore, sentences, stateAfter, stepSearch, why,
   } = Page;
-  const { isNetworkFault, lastEntryOf, stoppedNodeId } = lineKinds;
+  const { isElected, isNetworkFault, lastEntryOf, stoppedNodeId } = lineKinds;
   const { actionOf, describeLine } = sentences;
   const { REACTION_MS, TOGETHER_MS, firstOfEachNode, lastDisturbances } = stepSearch;
   /**
@@ -172,20 +172,20 @@
   }
 
   /**
-   * Shows how a node starts, hears from the leader, and catches up.
+   * Shows how a node starts, hears from the leader, and catches up. The search ends when it restarts or is elected.
    * @param {Surroundings} surroundings
    * @returns {Finding[]}
    */
   function startSteps({ line: start, after }) {
     const ownLines = after.filter((line) => line.node === start.node);
-    const nextStart = ownLines.find((line) => line.kind === 'start');
-    const linesUntilRestart = nextStart ? ownLines.slice(0, ownLines.indexOf(nextStart)) : ownLines;
+    const end = ownLines.find((line) => line.kind === 'start' || isElected(line));
+    const followerLines = end ? ownLines.slice(0, ownLines.indexOf(end)) : ownLines;
 
     // Show how far the node has caught up shortly after its first heartbeat.
-    const heartbeat = linesUntilRestart.find((line) => line.kind === 'beatHeard');
+    const heartbeat = followerLines.find((line) => line.kind === 'beatHeard');
     if (!heartbeat) return [start];
 
-    const catchUpLines = linesUntilRestart.filter((line) => line.at - heartbeat.at < TOGETHER_MS);
+    const catchUpLines = followerLines.filter((line) => line.at - heartbeat.at < TOGETHER_MS);
     const termChange = catchUpLines.filter((line) => line.kind === 'term').at(-1);
     const lastAppend = catchUpLines.filter((line) => line.kind === 'append').at(-1);
     const lastCommit = catchUpLines.filter((line) => line.kind === 'commit').at(-1);
@@ -194,7 +194,7 @@
     const findings = [start, heartbeat, termChange];
     if (lastAppend) {
       const { i: index } = lastEntryOf(lastAppend);
-      const words = `node_${start.node} received the entries that it lacked, up to index ${index}.`;
+      const words = `node_${start.node} received the entries up to index ${index}.`;
       findings.push({ line: lastAppend, words });
     }
     if (lastCommit) {

@@ -163,7 +163,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         (
             format!("{elect_node_1}crash 3\nappend 1 a\nappend 1 b\ndeliver\nrestart 3\ntimer 1\ndeliver"),
             "node_3 restarted with its log. node_1 is the leader of term 1.",
-            &["node_3 restarted", "received the entries that it lacked, up to index 3"],
+            &["node_3 restarted", "received the entries up to index 3"],
         ),
         (
             format!("{elect_node_1}cut 1->2\nrun 12s"),

@@ -41,5 +41,11 @@ fn headline_and_steps_suggest_nothing_false() {
     browser.run_script("Page.run.story.play.act('crash 1')");
     browser.wait_until(&caption_contains("stopped. node_3 is a candidate in term 2."));
 
+    // What node_1 receives after it has led term 2 is no part of its restart.
+    play(&browser, "crash 1; restart 1; timer 1; deliver; run 5s; timer 2; deliver");
+    let restart = "{ kind: 'start', line: Page.run.tape.lines.findLast(line => line.kind === 'start') }";
+    let last_step = browser.eval(&format!("Page.stepsOf(Page.run.tape, {restart}).at(-1).words"));
+    assert_eq!(last_step, "node_1 restarted in term 1, in the follower state.");
+
     assert_no_page_errors(&browser);
 }
