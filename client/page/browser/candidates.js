@@ -182,7 +182,7 @@
   }
 
   /**
-   * Names the nodes that have answered no request of this term, with the reason if it is known; or returns ''.
+   * Names the nodes that have answered no request of this term, or returns ''.
    * @param {State} state
    * @param {number} term
    */
@@ -191,23 +191,17 @@
     if (candidacies.length === 0) return '';
 
     /** @param {Node} node */
-    const reasonOf = ({ id }) => {
-      const reasons = candidacies.map((candidacy) => candidacy.unreached[id] ?? '');
-      return new Set(reasons).size === 1 ? reasons[0] : '';
-    };
+    const isUnreached = ({ id }) => candidacies.every((candidacy) => candidacy.unreached[id]);
 
     const participantIds = candidacies.flatMap(({ id, granted, denied }) => [id, ...granted, ...denied]);
     const nonVoters = state.nodes.filter((node) => !participantIds.includes(node.id));
     const sentences = [];
 
-    const unreached = nonVoters.filter(reasonOf);
-    if (unreached.length > 0) {
-      const theyHave = unreached.length > 1 ? 'they have' : 'it has';
-      sentences.push(`No RequestVote could reach ${listWithReasons(unreached, reasonOf)}, so ${theyHave} not voted.`);
-    }
+    const unreached = nonVoters.filter(isUnreached);
+    if (unreached.length > 0) sentences.push(`The requests to ${listNodes(unreached)} were lost.`);
 
-    // Without a reason, the only evidence is that no line shows a vote. That counts only if no lines are missing.
-    const others = nonVoters.filter((node) => !reasonOf(node) && isObserved(node));
+    // For the others, the only evidence is that no line shows a vote. That counts only if no lines are missing.
+    const others = nonVoters.filter((node) => !isUnreached(node) && isObserved(node));
     if (others.length > 0 && !state.gaps && !state.student) {
       sentences.push(`${listNodes(others)} ${hasOrHave(others)} not voted.`);
     }

@@ -45,7 +45,7 @@
     // The remaining sentences are about a node. In the web server's own lines, `node` is 0.
     if (!line.node) return '';
     if (line.kind === 'voteSelf' && nodeIds.length > 1) {
-      return `${listIds(nodeIds)} started elections in term ${line.term}. Each voted for itself.`;
+      return `${listIds(nodeIds)} timed out, and started elections in term ${line.term}. Each voted for itself.`;
     }
 
     const action = actionOf(line);

@@ -122,9 +122,9 @@ fn forced_split_vote_and_next_election_stay_the_last_event() {
     let steps = [
         "Before: node_1 is the leader",
         "The links from node_2 and node_3 to node_1 are cut.",
-        " in term 2",
+        "node_2 and node_3 timed out, and started elections in term 2",
         "A split vote",
-        "No RequestVote could reach node_1 (link cut), so it has not voted.",
+        "The requests to node_1 were lost.",
         "became the leader",
     ];
     assert_contains_in_order(&walkthrough_captions(&browser), &steps);
@@ -140,7 +140,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
     let cause_split_vote = "lab 3 pre-vote=off\ntimer 1\ndeliver\npartition 1 | 2 3\ntimer 2\ntimer 3\ndeliver\n";
     let split_vote_steps = [
         "node_1 is cut off",
-        "node_2 and node_3 started elections in term 2. Each voted for itself.",
+        "node_2 and node_3 timed out, and started elections in term 2. Each voted for itself.",
         "denied",
         "A split vote",
     ];

@@ -17,14 +17,13 @@ function requestsReceived(id, term, step = Infinity) {
     && gone && gone <= step && history.commands[gone - 1].startsWith('deliver'));
 }
 
-// Were these nodes not asked, and did each reason in the list apply whenever a candidate of the term began?
+// Were these nodes not asked, and were they down or cut off whenever a candidate of the term began?
 function areUnasked({ term, step }, list) {
   const beginnings = history.states[0]
     .map(({ id }) => ({ id, step: 1 + history.states.findIndex((nodes) => nodes[id - 1].term === term && nodes[id - 1].vote === id) }))
     .filter((beginning) => beginning.step > 0 && beginning.step <= step);
   return idsIn(list).every((id) => requestsReceived(id, term, step).length === 0)
-    && idsWith('link cut', list).every((id) => beginnings.every((beginning) => isCut(beginning, beginning.id, id)))
-    && idsWith('down', list).every((id) => beginnings.every((beginning) => !history.nodesAt(beginning.step)[id - 1].up));
+    && idsIn(list).every((id) => beginnings.every((one) => isCut(one, one.id, id) || !history.nodesAt(one.step)[id - 1].up));
 }
 
 function isSplitVote({ nodes }, term) {
@@ -155,7 +154,7 @@ const CLAIMS = {
   'two candidates are not yet a split vote': [
     [/[Ss]plit vote in term (\d+)/, isSplitVote],
     [/In term (\d+), .* split the vote/, isSplitVote],
-    [/No RequestVote could reach (.*), so/, areUnasked],
+    [/The requests to (.*) were lost/, areUnasked],
     [/(.*) ha(?:s|ve) not voted/, ({ term, step, line }, list) => history.states.slice(0, line.role === 'CANDIDATE' ? line.step : step).flat()
       .every((node) => !idsIn(list).includes(node.id) || node.term !== term || !node.vote)],
   ],

@@ -96,7 +96,7 @@ const CLAIMS = [
     && [...list.matchAll(/(.*?) ha(?:s|ve) (\d)/g)].every(([, names, count]) => named(names).every((one) => votes(one) === +count))
     && (kind === 'Split vote' ? history.winnersOf(term).size === 0 : !hasEndedInSplitVote(term))],
   ['A node may vote only once per term\\.', () => true],
-  [`(?:No RequestVote could reach )?${LIST}(?:, so it|, so they)? ha(?:s|ve) not voted\\.`, (list) => {
+  [`(?:The requests to )?${LIST} (?:were lost|ha(?:s|ve) not voted)\\.`, (list) => {
     const term = Math.max(...up().filter(({ role }) => role === 'candidate').map((one) => one.term));
     return named(list).every(({ id }) => !new RegExp(`node_${id} t${term} +\\S+ +VOTE +(granted|voted)`).test(output));
   }],
