@@ -2,7 +2,7 @@
 // to one that it caused. Only the rows in sight are in the document; on paper all rows are, with the words of the log.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, clock, fold, heading, lasted, make, meaning, plain, shape } = Page;
+  const { aims, clock, fold, heading, lasted, make, meaning, plain, shape, termColor } = Page;
   const ROW = 24;
   const SPARE = 12;
   // The most rows on paper.
@@ -270,7 +270,7 @@
 
     band(node, state) {
       const role = !node.up ? 'down' : !node.heard ? 'lost' : node.pausedUntil > state.at ? 'paused' : meaning.letter(node).toLowerCase();
-      return `role-${role} t${node.term % 8}`;
+      return `role-${role} t${termColor(node.term)}`;
     }
 
     label(line, lane, size) {

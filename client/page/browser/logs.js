@@ -1,7 +1,7 @@
 // The logs of all nodes side by side: a column for each index, a row for each node.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, entries, fixed, fold, heading, make, meaning, plain, variablesOf } = Page;
+  const { aims, entries, fixed, fold, heading, make, meaning, plain, variablesOf, termColor } = Page;
   // Widths in pixels: the least for a cell without a string and with one, the most for any cell, and the padding around
   // it.
   const [CELL, STRING, WIDEST, PADDING] = [38, 62, 124, 4];
@@ -125,7 +125,7 @@
       const row = make('tr', node.up && node.known ? '' : 'down');
       const name = heading('row', 'name');
       const letter = !node.up ? '×' : node.known ? meaning.letter(node) : '?';
-      name.append(make('span', `badge t${node.term % 8}`, node.known ? `${letter} t${node.term}` : letter), make('span', '', `node_${node.id}`));
+      name.append(make('span', `badge t${termColor(node.term)}`, node.known ? `${letter} t${node.term}` : letter), make('span', '', `node_${node.id}`));
       row.append(name);
       if (from > 1) {
         const old = make('td', 'old');
@@ -162,7 +162,7 @@
     // `place`: the row of the entry, in words.
     button(entry, place, look, picked) {
       const { i, t, w } = entry;
-      const button = make('button', `cell t${t % 8} ${look}${picked?.i === i && picked.t === t ? ' picked' : ''}`, look === 'skipped' ? look : look === 'lost' && w.includes('"') ? '' : `t${t}`);
+      const button = make('button', `cell t${termColor(t)} ${look}${picked?.i === i && picked.t === t ? ' picked' : ''}`, look === 'skipped' ? look : look === 'lost' && w.includes('"') ? '' : `t${t}`);
       const [key, text] = keyAndValue(w);
       if (key) button.append(Object.assign(make('bdi', 'key'), { textContent: key }));
       button.append(Object.assign(make('span', w.includes('"') ? 'string' : 'empty'), { dir: 'auto', textContent: text }));

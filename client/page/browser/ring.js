@@ -1,7 +1,7 @@
 // The ring: the nodes, and the links between them, at the moment that is shown.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, lasted, make, meaning, plain, shape } = Page;
+  const { fold, lasted, make, meaning, plain, shape, termColor } = Page;
   const [WIDTH, HEIGHT, R] = [300, 248, 25];
   const calm = matchMedia('(prefers-reduced-motion: reduce)');
   // How long a clicked message flies, in milliseconds.
@@ -140,7 +140,7 @@
       const [sign, words] = meaning.message(one.text);
       const term = Number(/term=(\d+)/.exec(one.text)?.[1] || 0);
       const name = `node_${one.from} to node_${one.to}: ${words}${term ? `, term ${term}` : ''}`;
-      const group = shape('g', { class: `message t${term % 8}`, role: 'button', tabindex: 0, 'aria-label': name, 'data-key': one.n, 'data-to': one.to, transform: `translate(${x},${y})` });
+      const group = shape('g', { class: `message t${termColor(term)}`, role: 'button', tabindex: 0, 'aria-label': name, 'data-key': one.n, 'data-to': one.to, transform: `translate(${x},${y})` });
       group.append(shape('title', {}, `${name} (${plain(one.text)})`), shape('circle', { class: 'touch', r: 13 }), ...envelope(sign, turn));
       pressed(group, (breaks) => this.on.move(one, breaks));
       return group;
@@ -197,7 +197,7 @@
     node(part, node, state, now, picked) {
       const paused = node.up && node.pausedUntil > now;
       const condition = !node.up ? 'down' : !node.known ? 'unknown' : !node.heard ? 'lost' : paused ? 'paused' : 'up';
-      set(part.group, 'class', `node ${condition} role-${meaning.letter(node).toLowerCase()} t${node.term % 8}${picked === node.id ? ' picked' : ''}`);
+      set(part.group, 'class', `node ${condition} role-${meaning.letter(node).toLowerCase()} t${termColor(node.term)}${picked === node.id ? ' picked' : ''}`);
       write(part.letter, condition === 'unknown' ? '?' : condition === 'down' ? '×' : meaning.letter(node));
       write(part.term, node.known ? `t${node.term}` : '');
       const stale = meaning.stale(state, node);
@@ -325,7 +325,7 @@
       const [ex, ey] = [sx + ux * 17, sy + uy * 17];
       const stale = leader && leader.id !== node.leader;
       const d = `M${sx},${sy} L${ex},${ey} M${ex},${ey} L${ex - ux * 6 - uy * 4},${ey - uy * 6 + ux * 4} M${ex},${ey} L${ex - ux * 6 + uy * 4},${ey - uy * 6 - ux * 4}`;
-      return { key: `o${node.id}${node.leader}${stale}${node.term}`, shape: shape('path', { class: `opinion t${node.term % 8}${stale ? ' stale' : ''}`, d }), box: [(sx + ex) / 2, (sy + ey) / 2, Math.abs(ex - sx) + 8, Math.abs(ey - sy) + 8] };
+      return { key: `o${node.id}${node.leader}${stale}${node.term}`, shape: shape('path', { class: `opinion t${termColor(node.term)}${stale ? ' stale' : ''}`, d }), box: [(sx + ex) / 2, (sy + ey) / 2, Math.abs(ex - sx) + 8, Math.abs(ey - sy) + 8] };
     }
 
     // Draws messages that fly in slow motion.
@@ -333,7 +333,7 @@
       if (flights.length === 0 && this.flights.childElementCount === 0) return;
       this.flights.replaceChildren(...flights.filter((one) => one.from <= this.size && one.to <= this.size).map((one) => {
         const [[x1, y1], [x2, y2]] = [this.place(one.from), this.place(one.to)];
-        const group = shape('g', { class: `flight t${one.term % 8}`, transform: `translate(${x1 + (x2 - x1) * one.share},${y1 + (y2 - y1) * one.share})` });
+        const group = shape('g', { class: `flight t${termColor(one.term)}`, transform: `translate(${x1 + (x2 - x1) * one.share},${y1 + (y2 - y1) * one.share})` });
         group.append(...envelope(one.sign, Math.atan2(y2 - y1, x2 - x1) * 180 / Math.PI));
         return group;
       }));

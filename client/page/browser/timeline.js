@@ -2,7 +2,7 @@
 // crashes, and a slider over them.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { MARK } = Page;
+  const { MARK, termColor } = Page;
 
   /** @typedef {{top: number, flags: number}} Row */
 
@@ -62,7 +62,7 @@
         if (from >= rows.length) break;
         const part = rows.slice(from, to);
         const { top } = part[part.length - 1];
-        pen.fillStyle = top ? bands[top % 8] : color('--line');
+        pen.fillStyle = top ? bands[termColor(top)] : color('--line');
         pen.fillRect(x, 8, 1.2, height - 16);
         // If a row is wider than a pixel, only its first pixel gets the marks.
         if (per < 1 && x > 0 && Math.floor((x - 1) * per) === from) continue;

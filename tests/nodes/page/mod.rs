@@ -453,11 +453,12 @@ fn page_is_accessible() {
         };
         const isApart = (a, b) => Math.abs(Math.abs(a - b) - 180) <= 120;
         const hues = [...document.querySelectorAll('p > b.badge:not(.t0)')].map(at => hue(getComputedStyle(at).color));
-        return hues.map((own, n) => isApart(own, hue('var(--bad)')) && (!n || isApart(own, hues[n - 1]))).join()";
+        return hues.map((own, n) => isApart(own, hue('var(--bad)')) && isApart(own, hues.at(n - 1))).join()";
     for theme in ["light", "dark"] {
         browser.emulate_media_feature("prefers-color-scheme", theme);
         assert_eq!(browser.run_script(find_similar_hues), ["true"; 7].join(","), "{theme}");
     }
+    assert_eq!(browser.eval("[0, 1, 7, 8, 16, 24].map(Page.termColor).join()"), "0,1,7,1,2,3");
     browser.run_script("document.body.lastElementChild.remove(); Page.run.goLive()");
 
     // The page replaces the buttons in its tables when their content changes. Wait until it has drawn the live state,
