@@ -4,14 +4,26 @@
   const { Page } = /** @type {any} */ (window);
   const { button, clock, make, say } = Page;
 
+  // A promise of the page as one file, without lines; null before the first request, and after a failed one.
+  let template = null;
+
+  // Downloads the template once. main.js calls this early, because the reader may stop the web server before saving.
+  function loadTemplate() {
+    if (template) return template;
+    template = fetch('page/saved.html').then((answer) => {
+      if (!answer.ok) throw new Error(`the web server answers ${answer.status}`);
+      return answer.text();
+    });
+    template.catch(() => { template = null; });
+    return template;
+  }
+
   // The page as one file with these lines in it, as data that no browser reads as markup.
   async function saved(lines, verdict) {
-    const answer = await fetch('page/saved.html');
-    if (!answer.ok) throw new Error(`the web server answers ${answer.status}`);
     // Leaves out what this page has added to each line: the saved page adds it again.
     const given = lines.map(({ causes, hit, n, ...line }) => line);
     const data = JSON.stringify({ lines: given, verdict }).replaceAll('<', '\\u003c');
-    return (await answer.text()).replace('id="run">null', () => `id="run">${data}`);
+    return (await loadTemplate()).replace('id="run">null', () => `id="run">${data}`);
   }
 
   // Lets the reader save a text as a file.
@@ -59,6 +71,6 @@
     pane.append(row, outcome);
   }
 
-  const keep = { build, copy, saved };
+  const keep = { build, copy, loadTemplate, saved };
   Object.assign(Page, { keep });
 })();

@@ -17,12 +17,16 @@ fn saved_page_and_replay_match_live_run() {
     browser.wait_until(&shown_committed_on("kept", 3));
     browser.wait_until("document.querySelector('#verdict').className.includes('good')");
     let current_state = "Page.run.state().nodes.map(n => [n.id, n.role, n.term, n.commit, n.cells.map(c => c.w)])";
+    assert_no_page_errors(&browser);
+
+    // Saving needs no web server.
+    browser.wait_until("performance.getEntriesByType('resource').some(file => file.name.endsWith('saved.html'))");
+    drop(web);
     browser.run_script("Page.kept = Page.run.tape.lines.length; Page.run.saved().then(text => { Page.file = text; })");
     browser.wait_until("Page.file");
     let html = browser.eval("Page.file");
     let state_when_saved = current_state.replace("Page.run.state()", "Page.run.tape.stateAt(Page.kept)");
     let expected_state = browser.eval(&format!("JSON.stringify({state_when_saved})"));
-    assert_no_page_errors(&browser);
     let dir = TempDir::new();
     let path = dir.path().join("run.html");
     fs::write(&path, &html).unwrap();
@@ -30,7 +34,8 @@ fn saved_page_and_replay_match_live_run() {
     browser.wait_until("globalThis.Page?.run && document.querySelector('#mode').textContent === 'saved run'");
     assert_eq!(browser.eval(&format!("JSON.stringify({current_state})")), expected_state);
     assert!(browser.eval("document.querySelector('#verdict').textContent").contains("No safety violation"));
-    assert!(browser.console_errors().is_empty());
+    let errors = browser.console_errors();
+    assert!(errors.iter().all(|error| error.contains("/page/news")), "{errors:?}");
 
     // `verify` cannot read the saved page, and names a button that the page has.
     let output = clean_command(binary_path("client")).arg("verify").arg(&path).output().unwrap();
@@ -42,7 +47,6 @@ fn saved_page_and_replay_match_live_run() {
     cluster.flush_log_lines();
     let lines: Vec<String> = (1..=3).flat_map(|node| cluster.log_lines(node)).collect();
     fs::write(&log, lines.join("\n") + "\n").unwrap();
-    drop(web);
     let (_replay, url) = serve_replay(&log);
     browser.open(&url);
     browser.wait_until("Page.run.tape.lines.length > 10 && document.querySelector('#mode').textContent === 'replay'");
