@@ -1,18 +1,15 @@
 // The logs of all nodes side by side: a column for each index, a row for each node.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, entries, fixed, fold, heading, make, meaning, plain, variablesOf, termColor } = Page;
-  // Widths in pixels: the least for a cell without a string and with one, the most for any cell, and the padding around
-  // it.
-  const [CELL, STRING, WIDEST, PADDING] = [38, 62, 124, 4];
-  // The same for the names of the nodes with the padding of the box, for their numbers, and for the cell that stands
-  // for all older entries.
-  const [LABEL, NUMBERS, OLD] = [122, 164, 50];
+  const { aims, anchorAfter, chooseColumns, entries, fixed, fold, heading, make, meaning, plain, variablesOf, termColor } = Page;
+  // Widths in pixels: the least for a cell, and the most that a string can claim.
+  const [CELL, STRING] = [40, 104];
+  // The same for the names of the nodes with the padding of the box, and for their numbers.
+  const [LABEL, NUMBERS] = [122, 164];
   // In a box that is narrower than this, the cells may take the room of the numbers. The reader then scrolls to those.
   const NARROW = 500;
-  const MAX_COLUMNS = 24;
-  // From this width on, the cells have a larger font, and are wider by `ZOOM`.
-  const [WIDE, ZOOM] = [1000, 1.4];
+  // From this width of the window on, the font of the cells grows with it: see page.css.
+  const WIDE = 1500;
   // The variables of Figure 2 that stand beside each log.
   const VARIABLES = [
     ['voted', 'For', 'the candidate for which this node has voted in its current term'],
@@ -34,84 +31,109 @@
   }
 
   class Logs {
-    // `on.pick({i, t, w})`: the reader chooses an entry; `on.change()`: the logs are to be shown again.
+    // `on.pick({i, t, w})`: the reader chooses an entry; `on.page(anchor)`: wants other columns (log_columns.js);
+    // `on.change()`: the logs are to be shown again.
     constructor(box, on) {
       this.box = box;
       this.on = on;
       this.width = box.clientWidth;
       this.aimed = aims(box, on.change);
-      // How many cells to leave out, because the table was still too wide with those that should fit.
-      this.fewer = 0;
+      // Measures the strings.
+      this.pen = make('canvas').getContext('2d');
+      // How many pixels to leave free, because the table was still too wide with the cells that should fit.
+      this.excess = 0;
       new ResizeObserver(() => {
         if (this.width === box.clientWidth) return;
-        Object.assign(this, { width: box.clientWidth, fewer: 0 });
+        Object.assign(this, { width: box.clientWidth, excess: 0 });
         on.change();
       }).observe(box);
       box.addEventListener('click', (event) => {
         const button = event.target.closest('button');
-        if (button) on.pick(button.entry);
+        if (button?.entry) on.pick(button.entry);
+        else if (button) on.page(button.anchor);
       });
     }
 
-    // `picked`: the chosen entry, {i, t}. `isNewest`: the logs change by themselves.
-    show(state, picked, isNewest) {
+    // `view`: see main.js.
+    show(state, view) {
+      const { entry: picked, anchor } = view;
       const last = Math.max(0, ...state.nodes.map(fold.end));
       // With a shorter log, the columns that did not fit before may fit now.
-      if (last < this.last) this.fewer = 0;
+      if (last < this.last) this.excess = 0;
       this.last = last;
-      const widths = this.widths(state, last);
-      const room = widths.length;
-      const key = JSON.stringify([widths, picked, state.fates.length, state.fates.at(-1)?.i, state.nodes.map((node) => [
+      const sizes = this.sizes(state, last);
+      const { indexes: columns, widths } = chooseColumns(sizes, anchor);
+      const [from = 1, to = 0] = [columns[0], columns.at(-1)];
+      const key = JSON.stringify([from, widths, this.excess, picked, state.fates.length, state.fates.at(-1)?.i, state.nodes.map((node) => [
         node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.hasLog, node.heard, variablesOf(state, node),
-        node.cells.slice(-room).map((cell) => [cell.t, cell.w]),
+        columns.map((i) => fold.cell(node, i)),
       ])]);
-      if (key === this.box.said || (isNewest && this.aimed())) return;
+      const movesByItself = view.pos === null && !anchor;
+      if (key === this.box.said || (movesByItself && this.aimed())) return;
       this.box.said = key;
-      const from = Math.max(1, last - room + 1);
-      const columns = widths.map((_, n) => from + n);
       const table = fixed(make('table', state.nodes.length > 5 ? 'most-nodes' : state.nodes.length > 3 ? 'many' : ''));
       table.createCaption().textContent = 'The log of each node.';
       table.append(this.heads(columns, from, widths));
       const body = table.createTBody();
       for (const node of state.nodes) body.append(this.row(node, columns, from, picked, state));
       table.append(this.foot(state, columns, from, picked));
+      if (to < last) this.addNewer(table, anchorAfter(sizes, to));
       this.draw(table);
-      if (this.box.scrollWidth > this.width && this.width >= NARROW && room > 2) {
-        this.fewer++;
-        this.show(state, picked, isNewest);
+      if (this.box.scrollWidth > this.width && this.width >= NARROW && columns.length > 2) {
+        this.excess += this.box.scrollWidth - this.width;
+        this.show(state, view);
       }
     }
 
-    // The widths of the newest columns that fit. A column with a string is wider.
-    widths(state, last) {
-      const free = this.width - LABEL - (this.width < NARROW ? 0 : NUMBERS);
-      const hasString = (i) => state.nodes.some((node) => fold.cell(node, i)?.w.includes('"')) || state.fates.some((fate) => fate.i === i);
-      const count = Math.min(last, MAX_COLUMNS);
-      const widths = Array.from({ length: count }, (_, n) => (hasString(last - count + 1 + n) ? STRING : CELL) * (this.width < WIDE ? 1 : ZOOM));
-      const room = () => free - (widths.length < last ? OLD : 0) - PADDING * widths.length;
-      const sum = () => widths.reduce((a, b) => a + b, 0);
-      while (widths.length > 2 && sum() > room()) widths.shift();
-      widths.splice(0, Math.max(0, Math.min(this.fewer, widths.length - 2)));
-      // Free room makes the cells wider, unless the table has been too wide before.
-      const spare = room() - (this.width < NARROW ? NUMBERS : 0);
-      const scale = this.fewer ? 1 : Math.max(1, Math.min(WIDEST / STRING, spare / sum()));
-      return widths.map((width) => Math.floor(width * scale));
+    // The `Table` of log_columns.js. A column is as wide as its longest string.
+    sizes(state, lastIndex) {
+      this.pen.font = `600 13.5px ${getComputedStyle(this.box).fontFamily}`;
+      const zoom = Math.max(1, innerWidth / WIDE);
+      const widthOf = (i) => {
+        const all = [...state.nodes.map((node) => fold.cell(node, i)), ...state.fates.filter((fate) => fate.i === i)];
+        const texts = all.filter((one) => one?.w.includes('"')).flatMap(({ t, w, skipped }) => {
+          const [key, value] = keyAndValue(w);
+          return [skipped ? 'skipped' : `t${t} ${key}`, value];
+        });
+        return zoom * Math.min(STRING, Math.max(CELL, ...texts.map((text) => this.pen.measureText(text).width + 8)));
+      };
+      const fill = this.width - LABEL - NUMBERS - this.excess;
+      return { lastIndex, widthOf, fill, room: this.width < NARROW ? fill + NUMBERS : fill };
     }
 
     draw(table) {
-      const focused = document.activeElement && document.activeElement.dataset && this.box.contains(document.activeElement) ? document.activeElement.dataset.key : null;
+      const focused = this.box.contains(document.activeElement) ? document.activeElement.dataset.key : null;
       this.box.replaceChildren(table, make('p', 'legend', 'Solid: committed. Dashed: not known to be committed on this node. t2: term 2. 3@2: index 3, term 2.'));
-      if (focused) {
-        const again = this.box.querySelector(`[data-key="${focused}"]`);
-        if (again) again.focus();
-      }
+      if (!focused) return;
+      // At an end of the log, the button that led there is gone.
+      const again = this.box.querySelector(`[data-key="${focused}"]`) || this.box.querySelector('button.cell');
+      again?.focus({ preventScroll: true });
+    }
+
+    // A button that shows other columns. Of those in the rows of the nodes, only the first is a stop for the Tab key.
+    pager(text, title, anchor, rowNumber = 0) {
+      const button = Object.assign(make('button', 'pager', text), { type: 'button', title, anchor, tabIndex: rowNumber ? -1 : 0 });
+      button.dataset.key = `${title}.${rowNumber}`;
+      button.setAttribute('aria-label', title);
+      return button;
+    }
+
+    // Adds the column that stands for all newer entries.
+    addNewer(table, anchor) {
+      const [head, ...rows] = table.querySelectorAll('.voted');
+      head.before(make('th', 'newer'));
+      head.previousSibling.append(this.pager('»', 'last entry', null));
+      rows.forEach((voted, n) => {
+        voted.before(make('td', 'newer'));
+        voted.previousSibling.append(this.pager('›', 'newer entries', anchor, n));
+      });
     }
 
     heads(columns, from, widths) {
       const heads = make('thead');
       const row = heads.insertRow();
       row.append(heading('col', 'corner', 'index'));
-      if (from > 1) row.append(make('th', 'old', ''));
+      if (from > 1) row.appendChild(make('th', 'old')).append(this.pager('«', 'first entry', { index: 1, side: 'first' }));
       columns.forEach((i, n) => {
         const index = make('div', '', i);
         index.style.minWidth = `${widths[n]}px`;
@@ -130,7 +152,9 @@
       if (from > 1) {
         const old = make('td', 'old');
         const through = Math.min(from - 1, fold.end(node));
-        old.append(make('span', node.snap >= through && node.snap > 0 ? 'long snap' : 'long', through > 1 ? `1–${through}` : through > 0 ? '1' : ''));
+        const range = through > 1 ? ` 1–${through}` : through > 0 ? ' 1' : '';
+        old.append(this.pager(`‹${range}`, 'older entries', { index: from - 1, side: 'last' }, node.id - 1));
+        old.firstChild.classList.toggle('snap', node.snap >= through && node.snap > 0);
         row.append(old);
       }
       const variables = variablesOf(state, node);

@@ -47,7 +47,7 @@ pub fn click(browser: &Browser, name: &str) {
 
 /// Presses Tab until the focus is on a control whose accessible name or text starts with `name`.
 #[track_caller]
-fn tab_to(browser: &Browser, name: &str) {
+pub fn tab_to(browser: &Browser, name: &str) {
     let focused_name = "(document.activeElement.ariaLabel || document.activeElement.textContent)";
     for _ in 0..80 {
         browser.press_keys(TAB);

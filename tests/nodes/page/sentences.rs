@@ -4,7 +4,7 @@ use super::play::open_story;
 use super::*;
 
 /// Plays these commands, which are separated by `; `, after node_1 has been elected.
-fn play(browser: &Browser, commands: &str) {
+pub fn play(browser: &Browser, commands: &str) {
     let story = format!("lab 3 pre-vote=off; timer 1; deliver; {commands}");
     let change = format!("Page.run.story.play.change({story:?}.split('; '), true)");
     assert_eq!(browser.run_script(&format!("return Page.run.story.play.next(() => {change})")), "true", "{story}");
