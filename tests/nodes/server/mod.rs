@@ -3,6 +3,7 @@
 
 mod connections;
 mod experiment;
+mod log_reads;
 mod read_after_write;
 mod write_order;
 
