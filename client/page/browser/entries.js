@@ -9,12 +9,13 @@
 // The page knows only what the nodes' log lines show (fold.js), and should not claim more. It may not know:
 // - a node's log, if no line has shown it yet, or the connection to the running node is lost (`isLogKnown`);
 // - whether an entry is committed, if the web server has skipped lines of a busy run (`isCommitStatusKnown`);
-// - an entry's text, if no line has shown it. The text is then ''.
+// - an entry's text, if no line has shown it. The text is then '';
+// - even the term of an old entry. The term is then 0.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { cluster, fold, lineKinds, messages, phrases } = Page;
   const { currentLeader, isObserved, majority, replyObstacle, requestObstacle, whyAbsent } = cluster;
-  const { cell: entryAt, holds, isCommitted, isKnown: isCommitStatusKnown, isLogKnown, textOf } = fold;
+  const { cell: entryAt, holds, isCommitted, isKnown: isCommitStatusKnown, isLogKnown, mayHold, textOf } = fold;
   const { hasClientString } = lineKinds;
   const { ifRulesAreShown, join, listIds, listNodes, listWithReasons, shorten } = phrases;
   /**
@@ -39,6 +40,14 @@
    */
   function explain(state, id) {
     const { i: index, t: term, w: givenText } = id;
+    if (term === 0) {
+      const compacted = state.nodes.filter((node) => node.snap >= index);
+      if (compacted.length > 0) return `A snapshot has replaced entry ${index} on ${listNodes(compacted)}.`;
+
+      const limit = 'It can read old strings from a running node, but not no-ops or writes to keys.';
+      return `The page does not know what this node stores at index ${index}. ${limit}`;
+    }
+
     const entry = { i: index, t: term, w: givenText || textOf(state, index, term) };
     const name = nameEntry(entry);
     const fate = findFate(state, id);
@@ -71,7 +80,7 @@
    */
   function explainCommitted(state, entry, holders, fate) {
     const name = nameEntry(entry);
-    const count = describeCopyCount(state, holders);
+    const count = describeCopyCount(state, entry, holders);
     const whereabouts = join(`on ${count} nodes.`, describeMissing(state, entry, holders));
 
     // If the term had two leaders, the committed entry may be that of the other leader, with the same index and term.
@@ -99,7 +108,7 @@
   function explainUncommittedOnLeader(state, entry, holders, leader) {
     const { t: entryTerm } = entry;
     const name = nameEntry(entry);
-    const count = describeCopyCount(state, holders);
+    const count = describeCopyCount(state, entry, holders);
     const isOnMajority = holders.length >= majority(state);
 
     if (entryTerm < leader.term) {
@@ -163,14 +172,14 @@
     const { t: entryTerm } = entry;
     const status = describeAsUncommitted(state, entry, holders);
     const leader = observedLeader(state);
-    if (leader && leader.term > entryTerm) {
+    if (leader && leader.term > entryTerm && !possibleHolders(state, entry, holders).includes(leader)) {
       return join(
         `${status}: it is on ${listNodes(holders)}, but not on the leader, node_${leader.id}.`,
         describeLaterCopy(state, entry),
       );
     }
 
-    const count = describeCopyCount(state, holders);
+    const count = describeCopyCount(state, entry, holders);
     return join(`${status}, and is on ${count} nodes.`, describeMissing(state, entry, holders));
   }
 
@@ -193,7 +202,7 @@
     // Until a later term has committed a log without the entry, a message in flight may still lead to its commit.
     const { committed: commitIndexByTerm } = state;
     const hasLaterTermCommitted = Object.keys(commitIndexByTerm).some((term) => Number(term) > entryTerm);
-    const mayReturn = !hasLaterTermCommitted || possibleHolders(state, holders).length > 0;
+    const mayReturn = !hasLaterTermCommitted || possibleHolders(state, fate, holders).length > 0;
     if (mayReturn) return join(status, `${overwrite}.`, describeLaterCopy(state, fate));
 
     const verdict = formerHolderIds.length >= majority(state)
@@ -242,12 +251,13 @@
   /**
    * Returns `2 of 3`, or `at least 2 of 3` if further nodes may have the entry.
    * @param {State} state
+   * @param {EntryId} entry
    * @param {Node[]} holders
    * @param {string} atLeast the prefix; the table in logs.js passes '≥'
    */
-  function describeCopyCount(state, holders, atLeast = 'at least ') {
+  function describeCopyCount(state, entry, holders, atLeast = 'at least ') {
     const count = `${holders.length} of ${state.nodes.length}`;
-    return possibleHolders(state, holders).length > 0 ? atLeast + count : count;
+    return possibleHolders(state, entry, holders).length > 0 ? atLeast + count : count;
   }
 
   /** @param {Fate} fate of an overwritten entry */
@@ -266,14 +276,14 @@
   function describeMissing(state, entry, holders) {
     const sentences = [];
 
-    const lacking = state.nodes.filter((node) => !holders.includes(node) && isLogKnown(node));
+    const unknown = possibleHolders(state, entry, holders);
+    const lacking = state.nodes.filter((node) => !holders.includes(node) && !unknown.includes(node));
     if (lacking.length > 0) {
       /** @param {Node} node */
       const reasonOf = (node) => whyLacking(state, node, entry, holders);
       sentences.push(`Missing on ${listWithReasons(lacking, reasonOf)}.`);
     }
 
-    const unknown = possibleHolders(state, holders);
     if (unknown.length > 0) sentences.push(`The page cannot tell whether it is on ${listNodes(unknown)}.`);
 
     return join(...sentences);
@@ -374,12 +384,14 @@
   }
 
   /**
-   * Returns the other nodes that may have an entry, because the lines do not show their logs.
+   * Returns the other nodes that may have an entry, because the lines do not show that part of their logs.
    * @param {State} state
+   * @param {EntryId} entry
    * @param {Node[]} holders
    */
-  function possibleHolders(state, holders) {
-    return state.nodes.filter((node) => !holders.includes(node) && !isLogKnown(node));
+  function possibleHolders(state, { i: index, t: term }, holders) {
+    const others = state.nodes.filter((node) => !holders.includes(node));
+    return others.filter((node) => !isLogKnown(node) || mayHold(node, index, term));
   }
 
   /**
@@ -390,9 +402,9 @@
    * @param {Entry} entry for which the lines show no commit
    * @param {Node[]} holders
    */
-  function isSurelyUncommitted(state, { w: text }, holders) {
-    const maxCopies = holders.length + possibleHolders(state, holders).length;
-    return maxCopies < majority(state) && Boolean(text);
+  function isSurelyUncommitted(state, entry, holders) {
+    const maxCopies = holders.length + possibleHolders(state, entry, holders).length;
+    return maxCopies < majority(state) && Boolean(entry.w);
   }
 
   /**

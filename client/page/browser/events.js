@@ -221,7 +221,7 @@
     if (!isOrdinaryCommit) return entries.explain(state, entry);
 
     const commit = `node_${line.node}, the leader of term ${term}, committed ${shorten(text)} at index ${index}`;
-    return `${commit}: the entry is on ${describeCopyCount(state, holdersOf(state, entry))} nodes.`;
+    return `${commit}: the entry is on ${describeCopyCount(state, entry, holdersOf(state, entry))} nodes.`;
   }
 
   /**

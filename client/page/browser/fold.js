@@ -39,6 +39,8 @@
       timedOut: null,
       // Whether a line of this node or of a peer has shown it running.
       hasRun: false,
+      // Identifies its process: its START line, or else the line from which on no restart can have been missed.
+      firstLine: null,
       // Whether a line has shown where its log ends. Until then, `cells` is empty, but the log may not be.
       hasLog: false,
       // Whether a line has shown its commitIndex.
@@ -61,22 +63,29 @@
   }
 
   const end = (node) => node.first + node.cells.length - 1;
-  const cell = (node, i) => node.cells[i - node.first];
+  // The node's entry at this index, if its term is known. old_strings.js adds `readEntry`.
+  function cell(node, i) {
+    const own = node.cells[i - node.first];
+    return own?.w ? own : node.readEntry?.(i) ?? own;
+  }
   const has = (node, i, t) => (i < node.first ? i > 0 : Boolean(cell(node, i)) && cell(node, i).t === t);
 
   // Do the lines show the node's present log? A running node may append entries while the page has no connection to it.
   const isLogKnown = (node) => node.hasLog && (node.heard || !node.up);
 
   // Has any node ever committed this entry? A restart does not change that.
-  const isCommitted = (state, i, t) => state.committed[t] >= i || state.nodes.some((node) => node.commit >= i && cell(node, i)?.t === t);
+  const isCommitted = (state, i, t) => state.committed[t] >= i || state.nodes.some((node) => cell(node, i)?.t === t && (node.commit >= i || cell(node, i).isCommitted));
   // Do the lines show whether this entry is committed? If some were skipped, only a node's own entry at this index does.
   const isKnown = (state, i, t) => !state.gaps || isCommitted(state, i, t) || state.nodes.every((node) => node.commit < i) || state.nodes.some((node) => node.commit >= i && cell(node, i));
 
   // Is the entry in the node's log, or in its snapshot? Before its first cell, the Log Matching Property tells.
   function holds(state, node, i, t) {
     const next = node.cells[0]?.t;
-    return i >= node.first ? cell(node, i)?.t === t : next === t || (isCommitted(state, i, t) && !(next < t));
+    return i >= node.first || cell(node, i) ? cell(node, i)?.t === t : next === t || (isCommitted(state, i, t) && !(next < t));
   }
+
+  // Does the node's log have an unknown entry at this index, which may be of this term?
+  const mayHold = (node, i, t) => i > node.snap && i < node.first && !cell(node, i) && !(node.cells[0]?.t < t);
 
   // The text of an entry, from any node whose lines show it; or ''.
   const textOf = (state, i, t) => state.nodes.map((node) => cell(node, i)).find((one) => one?.t === t && one.w)?.w || fateOf(state, i, t)?.w || '';
@@ -135,14 +144,14 @@
     cutTail(node, kept + 1);
     // If the node has lost acknowledged entries, no line shows when the leader resets matchIndex.
     for (const peer of state.nodes) if (peer.match[node.id] > kept) delete peer.match[node.id];
-    if (kept > end(node)) {
+    if (kept && !has(node, kept, line.last.t)) {
       node.first = kept;
       node.cells = [{ t: line.last.t, w: '', at: line.at }];
     }
     if (line.newDisk) node.votedFor = 0;
     Object.assign(node, FORGOTTEN, {
       low: line.low, high: line.high, leader: 0, votes: 0, snap: line.snapshot.i, commit: line.snapshot.i,
-      match: {}, peers: {}, pausedUntil: 0, resetAt: line.at, since: line.at,
+      match: {}, peers: {}, pausedUntil: 0, resetAt: line.at, since: line.at, firstLine: line,
     });
     // The faults of a student's nodes are in the network, which does not restart with the node.
     if (!state.student) Object.assign(node, HEALED);
@@ -294,8 +303,8 @@
   }
 
   // Lines of this node are missing, and may have changed its variables.
-  function forgetVariables(node) {
-    Object.assign(node, { votedFor: node.votedFor || null, hasCommit: false, match: {}, next: {}, peers: {} });
+  function forgetVariables(node, line) {
+    Object.assign(node, { firstLine: line, votedFor: node.votedFor || null, hasCommit: false, match: {}, next: {}, peers: {} });
   }
 
   const ROLE = {
@@ -390,7 +399,7 @@
       node.heard = true;
       if (node.known) node.up = true;
     } else if (line.missedNode) {
-      forgetVariables(of(state, line.missedNode));
+      forgetVariables(of(state, line.missedNode), line);
     } else if (line.kind === 'send') {
       if (line.state === 'asked') return void asked(state, line.words, line.at);
       const send = state.sends.find((known) => known.words === line.words && !known.took && !known.why);
@@ -414,7 +423,8 @@
     const lives = node.up || !node.known || !state.student || line.kind === 'start';
     // In a new term the node knows no leader at first.
     if (node.term !== line.term) Object.assign(node, { term: line.term, leader: 0, votedFor: node.known ? 0 : null });
-    if (line.hole) forgetVariables(node);
+    if (line.hole) forgetVariables(node, line);
+    node.firstLine ||= line;
     Object.assign(node, { known: true, hasRun: true, heard: true, up: lives, returns: false });
     const oldRole = node.role;
     if (node.role !== line.role) node.since = line.at;
@@ -480,6 +490,6 @@
     return lead.next[id] > lead.snap ? lead.next[id] : null;
   }
 
-  const fold = { absence, empty, of, apply, clone, leader, trouble, matchIndex, nextIndex, requestedTerm, end, cell, holds, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings, unreachedPeers };
+  const fold = { absence, empty, of, apply, clone, leader, trouble, matchIndex, nextIndex, requestedTerm, end, cell, holds, mayHold, hasLinkFault, isBlocked, isCommitted, isKnown, isLogKnown, fateOf, textOf, strings, unreachedPeers };
   Object.assign(Page, { fold });
 })();

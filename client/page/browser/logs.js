@@ -17,7 +17,7 @@
     ['match', 'Index', 'the highest entry that the leader knows to be stored on this node'],
     ['next', 'Index', 'the next entry that the leader will send to this node'],
   ];
-  const LOOKS = { solid: 'committed', dashed: 'not known to be committed', skipped: 'committed, but not applied', lost: 'overwritten' };
+  const LOOKS = { solid: 'committed', dashed: 'not known to be committed', skipped: 'committed, but not applied', lost: 'overwritten', snap: 'in the snapshot' };
 
   // Splits the text of an entry into the key, if it has one, and the value that its cell shows. `+` stands for append-to.
   function keyAndValue(w) {
@@ -38,6 +38,8 @@
       this.on = on;
       this.width = box.clientWidth;
       this.aimed = aims(box, on.change);
+      // The indexes that are in view.
+      this.columns = [];
       // Measures the strings.
       this.pen = make('canvas').getContext('2d');
       // How many pixels to leave free, because the table was still too wide with the cells that should fit.
@@ -63,6 +65,7 @@
       this.last = last;
       const sizes = this.sizes(state, last);
       const { indexes: columns, widths } = chooseColumns(sizes, anchor);
+      this.columns = columns;
       const [from = 1, to = 0] = [columns[0], columns.at(-1)];
       const key = JSON.stringify([from, widths, this.excess, picked, state.fates.length, state.fates.at(-1)?.i, state.nodes.map((node) => [
         node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.hasLog, node.heard, variablesOf(state, node),
@@ -165,11 +168,8 @@
 
     cell(node, i, isNext, picked, state) {
       const td = make('td', 'at');
-      const entry = i < node.first ? null : fold.cell(node, i);
-      if (i < node.first && i <= fold.end(node) && i <= Math.max(node.snap, node.first - 1) && node.known) {
-        td.append(Object.assign(make('span', 'long', node.snap >= i ? '▪' : '·'), { title: node.snap >= i ? 'in the snapshot' : 'the page has no line about this entry' }));
-        return td;
-      }
+      // An entry of which nothing is known has term 0.
+      const entry = fold.cell(node, i) ?? (i < node.first ? { t: 0, w: '' } : null);
       if (!entry && !fold.isLogKnown(node)) {
         td.append(Object.assign(make('span', 'long', '?'), { title: `the page has no line that shows whether node_${node.id} has this entry` }));
         return td;
@@ -179,20 +179,21 @@
         return td;
       }
       const look = fold.fateOf(state, i, entry.t)?.skipped ? 'skipped' : i <= node.commit ? 'solid' : 'dashed';
-      td.append(this.button({ i, t: entry.t, w: entry.w || fold.textOf(state, i, entry.t) }, `node_${node.id}`, look, picked));
+      td.append(this.button({ i, t: entry.t, w: entry.w || fold.textOf(state, i, entry.t) }, `node_${node.id}`, i <= node.snap ? 'snap' : look, picked));
       return td;
     }
 
     // `place`: the row of the entry, in words.
     button(entry, place, look, picked) {
       const { i, t, w } = entry;
-      const button = make('button', `cell t${termColor(t)} ${look}${picked?.i === i && picked.t === t ? ' picked' : ''}`, look === 'skipped' ? look : look === 'lost' && w.includes('"') ? '' : `t${t}`);
-      const [key, text] = keyAndValue(w);
+      const button = make('button', `cell t${termColor(t)} ${look}${picked?.i === i && picked.t === t ? ' picked' : ''}`, look === 'skipped' ? look : look === 'lost' && w.includes('"') ? '' : `t${t || '?'}`);
+      const [key, text] = keyAndValue(w || (look === 'snap' ? '▪' : look === 'lost' ? '' : 'stored'));
       if (key) button.append(Object.assign(make('bdi', 'key'), { textContent: key }));
       button.append(Object.assign(make('span', w.includes('"') ? 'string' : 'empty'), { dir: 'auto', textContent: text }));
-      Object.assign(button, { type: 'button', entry, title: plain(`${i}@${t} ${w}`) });
+      Object.assign(button, { type: 'button', entry, title: plain(`${i}@${t || '?'} ${w}`.trim()) });
       button.dataset.key = `${place}.${i}.${t}`;
       button.setAttribute('aria-label', `${place}, ${button.title}: ${LOOKS[look]}`);
+      if (look === 'snap') button.title += `, ${LOOKS.snap}`;
       return button;
     }
 
@@ -204,8 +205,13 @@
       addRow('stored on', columns.map((i) => {
         // Counts the copies of the leader's entry. If it has none there, the entry that most nodes have counts.
         const terms = (lead && fold.cell(lead, i) ? [lead] : state.nodes).flatMap((node) => fold.cell(node, i)?.t ?? []);
-        const [holders, t] = terms.map((term) => [entries.holdersOf(state, { i, t: term }), term]).sort((a, b) => b[0].length - a[0].length)[0] || [];
-        return make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', holders ? entries.copies(state, holders, '≥') : '');
+        if (!terms.length) {
+          // The entry is unknown, but all nodes that have committed this index have the same one.
+          const sure = state.nodes.filter((node) => node.commit >= i);
+          return make('td', 'most', sure.length ? entries.copies(state, { i, t: 0 }, sure, '≥') : '');
+        }
+        const [holders, t] = terms.map((term) => [entries.holdersOf(state, { i, t: term }), term]).sort((a, b) => b[0].length - a[0].length)[0];
+        return make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', entries.copies(state, { i, t }, holders, '≥'));
       }));
       const lost = columns.map((i) => state.fates.findLast((fate) => fate.line && fate.i === i));
       if (lost.some(Boolean)) {

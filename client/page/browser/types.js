@@ -67,6 +67,7 @@
  * @property {Line | null} downLine the line that showed its last stop
  * @property {boolean} returns it has crashed, and will restart by itself
  * @property {boolean} known the page has got at least one of its lines
+ * @property {Line | null} firstLine identifies its process; usually its START line
  * @property {boolean} heard the page is receiving its lines
  *
  * @property {string} role 'FOLLOWER', 'PRE-CAND', 'CANDIDATE' or 'LEADER'
@@ -87,6 +88,9 @@
  * @property {boolean} hasLog a line has shown where its log ends
  * @property {{t: number, w: string}[]} cells the term and the text of its entries from index `first` on
  * @property {number} first
+ * @property {(index: number) => {t: number, w: string, isCommitted: boolean} | undefined} [readEntry] an entry whose
+ *   string was read from the node: see old_strings.js
+ * @property {number} snap the last index that its snapshot covers
  * @property {number} commit its commitIndex
  * @property {boolean} hasCommit a line has shown that commitIndex
  * @property {Record<number, number>} match by follower: the last acknowledged index that its lines show

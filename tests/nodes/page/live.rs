@@ -318,6 +318,9 @@ fn skipping_log_lines_under_load_causes_no_false_violation() {
     cluster.append("the end");
     browser.wait_until(&shown_committed_on("the end", 3));
     browser.wait_until("Page.run.tape.rows.some(row => row.skipped > 0)");
+    // The page keeps only the newest entries of its lines, and reads the others from the nodes.
+    click(&browser, "first entry");
+    browser.wait_until(&shown_committed_on("item0", 3));
     // Start lines must not be skipped: there are three initial starts and one restart.
     assert_eq!(browser.eval("Page.run.tape.lines.filter(line => line.kind === 'start').length"), "4");
     // Wait until the safety check has reached the last line without finding a violation.

@@ -19,6 +19,7 @@
 
 mod fonts;
 mod live;
+mod old_strings;
 mod paging;
 mod play;
 #[cfg(unix)] // these tests run a bash script

@@ -6,17 +6,17 @@ use super::*;
 const CAPTION: &str = "document.querySelector('#caption .words').textContent";
 
 /// Returns three stopped nodes that start an election only on request.
-fn stopped_cluster() -> TestCluster {
+pub fn stopped_cluster() -> TestCluster {
     TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "100000-200000"), ("HEARTBEAT_INTERVAL_MS", "500")])
 }
 
 /// Starts the nodes, and makes the first one the leader.
-fn start_and_elect(cluster: &mut TestCluster, nodes: &[usize]) {
+pub fn start_and_elect(cluster: &mut TestCluster, nodes: &[usize]) {
     nodes.iter().for_each(|node| cluster.start_node(*node));
     cluster.start_election(nodes[0]);
 }
 
-fn open(cluster: &TestCluster) -> (WebServer, Browser) {
+pub fn open(cluster: &TestCluster) -> (WebServer, Browser) {
     let (web, browser) = (WebServer::start(cluster, &[]), Browser::start());
     browser.open(&web.url(1, "/"));
     (web, browser)

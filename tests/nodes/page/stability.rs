@@ -128,7 +128,7 @@ fn page_reports_and_retries_failed_requests() {
 }
 
 /// A script that passes each update from `/page/news` through the global function `change`.
-const INTERCEPT_UPDATES: &str = "const real = fetch;
+pub const INTERCEPT_UPDATES: &str = "const real = fetch;
     globalThis.fetch = async (...given) => {
         const answer = await real(...given);
         if (given[0] !== 'page/news') return answer;
