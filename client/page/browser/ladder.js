@@ -2,7 +2,7 @@
 // to one that it caused. Only the rows in sight are in the document; on paper all rows are, with the words of the log.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, clock, fold, heading, lasted, make, meaning, plain, shape, termColor } = Page;
+  const { aims, arrowPath, clock, fold, heading, lasted, make, meaning, plain, shape, termColor } = Page;
   const ROW = 24;
   const SPARE = 12;
   // The most rows on paper.
@@ -324,6 +324,7 @@
       const { tape, view, rails } = this;
       this.paths = [];
       const y = (number) => (number - from) * ROW + ROW / 2;
+      this.dots = tape.rows.slice(from, to).flatMap((row, n) => (isLine(row) ? [{ x: rails[tape.lines[row.a].node], y: y(from + n) }] : []));
       for (let number = from; number < to; number++) {
         const row = tape.rows[number];
         if (!isLine(row)) continue;
@@ -353,12 +354,7 @@
         this.paths.push([`${name} far`, `M${x2 + Math.sign(x1 - x2) * 26},${y(number) - 14} L${x2 + Math.sign(x1 - x2) * 6},${y(number) - 3}`]);
         return;
       }
-      const [y1, y2] = [y(at), y(number)];
-      const length = Math.hypot(x2 - x1, y2 - y1) || 1;
-      const [ux, uy] = [(x2 - x1) / length, (y2 - y1) / length];
-      const tip = [x2 - ux * 6, y2 - uy * 6];
-      const wing = (sign) => `L${tip[0] - ux * 7 - sign * uy * 3.5},${tip[1] - uy * 7 + sign * ux * 3.5}`;
-      this.paths.push([name, `M${x1 + ux * 5},${y1 + uy * 5} L${tip[0]},${tip[1]} M${tip[0]},${tip[1]} ${wing(1)} M${tip[0]},${tip[1]} ${wing(-1)}`]);
+      this.paths.push([name, arrowPath({ x: x1, y: y(at) }, { x: x2, y: y(number) }, this.dots)]);
     }
 
     // Short arrows for requests that have had no effect. They get a cross if the message is gone, or could not arrive.

@@ -267,6 +267,8 @@
       const leader = fold.leader(state);
       for (const node of state.nodes) {
         if (!node.up || !node.leader || node.leader === node.id || node.role !== 'FOLLOWER') continue;
+        // An arrow from a stopped leader would look like a heartbeat.
+        if (!state.nodes[node.leader - 1].up) continue;
         // A link has no room for both an arrow and words.
         const hasWords = parts.some(({ from, to, lines }) => [node.id, node.leader].every((id) => id === from || id === to) && /\w/.test(lines.join()));
         if (!hasWords) parts.push(this.opinion(node, leader));

@@ -18,6 +18,7 @@
 //! - `Page.fold`: functions that compute and query the cluster state.
 
 mod fonts;
+mod laptop;
 mod live;
 mod old_strings;
 mod paging;

@@ -1,0 +1,39 @@
+//! Tests the page in the window of a laptop with a screen of 1366 x 768 pixels, and in half of that window.
+
+use super::play::open_story;
+use super::sentences::play;
+use super::*;
+
+/// A script that returns the least distance in pixels from an arrow to the centre of a dot in a lane that it crosses.
+const LEAST_DISTANCE_TO_DOT: &str = "
+    const origin = document.querySelector('svg.arrows').getBoundingClientRect();
+    const dots = [...document.querySelectorAll('#ladder .dot')].map(dot => dot.getBoundingClientRect())
+        .map(({ x, y, width, height }) => ({ x: x + width / 2 - origin.x, y: y + height / 2 - origin.y }));
+    let least = 1000;
+    for (const arrow of document.querySelectorAll('.arrow')) {
+        const { x, width } = arrow.getBBox();
+        const crossed = dots.filter(dot => x + 10 < dot.x && dot.x < x + width - 10);
+        for (let length = 0; length < arrow.getTotalLength(); length += 2) {
+            const point = arrow.getPointAtLength(length);
+            least = Math.min(least, ...crossed.map(dot => Math.hypot(dot.x - point.x, dot.y - point.y)));
+        }
+    }
+    return Math.floor(least)";
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn arrows_suggest_no_message_that_was_not_sent() {
+    let browser = Browser::start();
+    let _client = open_story(&browser, "#start");
+    play(&browser, "append 1 \"grüße\"; deliver");
+    for width in [1366, 1000] {
+        browser.set_viewport(width, 900);
+        browser.wait_until("Number(document.querySelector('svg.arrows').getAttribute('width')) === ladder.clientWidth");
+        let distance: u32 = browser.run_script(LEAST_DISTANCE_TO_DOT).parse().unwrap();
+        assert!((9..100).contains(&distance), "{distance} px in a window of {width} px");
+    }
+
+    assert_eq!(browser.eval("document.querySelectorAll('#ring .opinion').length"), "2");
+    play(&browser, "crash 1");
+    browser.wait_until("!document.querySelector('#ring .opinion')");
+}
