@@ -14,7 +14,7 @@
   const NARROW = 560;
 
   // Does the row show a single line, and not several that are folded?
-  const isLine = (row) => row.kind === 'line' || (['burst', 'script'].includes(row.kind) && row.a === row.b);
+  const isLine = (row) => row.kind === 'line' || (row.a === row.b && !['beats', 'setup', 'script'].includes(row.kind));
 
   class Ladder {
     // `on.focus(line)`: the reader chooses this line; `on.expand(row)`: wants to see the lines in this fold;
@@ -238,7 +238,6 @@
       const small = this.width < NARROW;
       time.append(make('span', 'clock', small ? clock(first.at).slice(3, 10) : clock(first.at)));
       const gap = tape.gap(row.a);
-      if (gap >= 500 && !small) time.append(make('span', 'gap', `+${lasted(gap)}`));
       if (gap >= 500) element.classList.add('after-gap');
       element.append(time);
       const size = this.lanes;
@@ -308,7 +307,7 @@
         const beats = row.sent || lines;
         words = `${beats} heartbeat${beats === 1 ? '' : 's'}${senders.length > 1 ? ` of ${senders.length} leaders` : ''}`;
       } else {
-        words = { setup: 'the nodes start', script: `⚡ ${lines} faults that control timers and message delivery` }[row.kind] || `${lines} lines folded`;
+        words = { setup: 'the nodes start', script: '⚡ control of timers and message delivery' }[row.kind] || `${lines} lines folded`;
       }
       if (row.skipped) words += `, ${row.skipped} skipped`;
       if (last.at - first.at >= 500) words += `, ${lasted(last.at - first.at)}`;

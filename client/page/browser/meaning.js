@@ -6,6 +6,8 @@
   const name = (id) => `node_${id}`;
   const entry = (id) => `${id.i}@${id.t}`;
   const span = (line) => (line.first.i === line.last.i ? entry(line.first) : `${entry(line.first)}..${entry(line.last)}`);
+  // One entry with its text, or only the indexes of several.
+  const entriesOf = (line) => (line.first.i === line.last.i ? `${entry(line.first)} ${line.words}` : `${line.first.i} to ${line.last.i}`);
   const ROLE = { FOLLOWER: 'follower', 'PRE-CAND': 'pre-candidate', CANDIDATE: 'candidate', LEADER: 'leader' };
   const role = (one) => ROLE[one.role] || '';
   // The letter of a role: F, P, C or L. Names of CSS classes end with it.
@@ -61,9 +63,9 @@
     askedAgain: () => 'retries pre-vote',
     beatSent: () => 'sends heartbeat',
     beatHeard: (line) => `heartbeat from ${name(line.peer)}`,
-    append: (line) => `appends ${span(line)} ${line.words}`,
+    append: (line) => `appends ${entriesOf(line)}`,
     replicated: (line) => `${name(line.peer)} acknowledged ${entry(line.last)} (${line.copies} of ${line.size})`,
-    commit: (line) => `commits ${span(line)} ${line.words}`,
+    commit: (line) => `commits ${entriesOf(line)}`,
     truncate: (line) => `deletes ${span(line)} ${line.words || ''}`.trim(),
     peer: (line) => ({ connected: `connected to ${name(line.peer)}`, lost: `connection to ${name(line.peer)} lost` })[line.state] || `cannot connect to ${name(line.peer)}`,
     made: (line) => `snapshot through ${entry(line.last)}`,
@@ -115,7 +117,7 @@
     },
     askedAgain: () => ['The node has no majority of pre-votes, so it asks again. Its term stays the same.', 'thesis §9.6'],
     beatSent: () => ['The leader sends a heartbeat (an AppendEntries), so that no follower starts an election.', '§5.2'],
-    beatHeard: (line) => [`${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout. The line does not say which heartbeat, so no arrow is drawn.`, '§5.2'],
+    beatHeard: (line) => [`${name(line.node)} receives a heartbeat from the leader, ${name(line.peer)}, and resets its election timeout.`, '§5.2'],
     append: (line) => (line.source
       ? ['The follower appends the entry. It may do so only if its log has the leader\'s preceding entry. So two logs with an entry of the same index and term must be identical up to it.', '§5.3']
       : line.client
@@ -183,7 +185,7 @@
   // `student`: the line is of a student's node.
   function long(line, student) {
     if (student && STUDENT[line.kind]) return { means: STUDENT[line.kind](line), section: '' };
-    const [means, section] = (LONG[line.kind] && LONG[line.kind](line)) || ['The line itself says what happened.', ''];
+    const [means, section] = (LONG[line.kind] && LONG[line.kind](line)) || ['', ''];
     return { means, section };
   }
 

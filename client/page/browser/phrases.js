@@ -22,11 +22,16 @@
    * @param {number[]} ids
    */
   function listIds(ids) {
-    const names = [...new Set(ids)].sort().map((id) => `node_${id}`);
-    if (names.length <= 1) return names.join('');
+    return listWords([...new Set(ids)].sort().map((id) => `node_${id}`));
+  }
 
-    const lastName = names.pop();
-    return `${names.join(', ')} and ${lastName}`;
+  /**
+   * Returns a list such as `a, b and c`.
+   * @param {string[]} words
+   */
+  function listWords(words) {
+    if (words.length <= 1) return words.join('');
+    return `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
   }
 
   /**
@@ -38,8 +43,8 @@
   }
 
   /**
-   * Returns a list such as `node_1 and node_3 (down), node_2 (link cut), node_4`. The nodes without a reason come last,
-   * so that no reason seems to apply to them.
+   * Returns a list such as `node_1 and node_3 (down), node_2 (link cut) and node_4`. The nodes without a reason come
+   * last, so that no reason seems to apply to them.
    * @param {Node[]} nodes
    * @param {(node: Node) => string} reasonOf returns '' if no reason is known
    */
@@ -53,8 +58,8 @@
     }
 
     const others = nodes.filter((_, index) => !reasons[index]);
-    if (others.length > 0) groups.push(listNodes(others));
-    return groups.join(', ');
+    for (const { id } of others) groups.push(`node_${id}`);
+    return listWords(groups);
   }
 
   /**

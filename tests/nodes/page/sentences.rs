@@ -47,5 +47,10 @@ fn headline_and_steps_suggest_nothing_false() {
     let last_step = browser.eval(&format!("Page.stepsOf(Page.run.tape, {restart}).at(-1).words"));
     assert_eq!(last_step, "node_1 restarted in term 1, in the follower state.");
 
+    play(&browser, "crash 3; append 1 x; drop 1->2");
+    browser.wait_until(&caption_contains("Missing on node_3 (down) and node_2."));
+    play(&browser, "append 1 x; deliver; crash 3; restart 3; run 3s");
+    browser.wait_until("ladder.innerText.includes('commits 1 to 2')");
+
     assert_no_page_errors(&browser);
 }
