@@ -2,7 +2,7 @@
 // to one that it caused. Only the rows in sight are in the document; on paper all rows are, with the words of the log.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, arrowPath, clock, fold, heading, lasted, make, meaning, plain, shape, termColor } = Page;
+  const { aims, arrowPath, clock, fold, heading, laneOf, lasted, make, meaning, phrases, plain, shape, termColor } = Page;
   const ROW = 24;
   const SPARE = 12;
   // The most rows on paper.
@@ -13,7 +13,7 @@
   // A ladder that is narrower than this, in pixels, shows shorter times.
   const NARROW = 560;
 
-  // Does the row show a single line, and not several that are folded?
+  // Does the row show the words of one line, and not a summary?
   const isLine = (row) => row.kind === 'line' || (row.a === row.b && !['beats', 'setup', 'script'].includes(row.kind));
 
   class Ladder {
@@ -76,15 +76,21 @@
     }
 
     head(size) {
-      if (this.lanes === size) return;
+      if (this.lanes === size && this.hasClientLane === this.tape.hasClientLane) return;
       this.lanes = size;
+      this.hasClientLane = this.tape.hasClientLane;
+      // With the column of the times.
+      this.columnCount = size + (this.hasClientLane ? 2 : 1);
+      this.table.classList.toggle('nodes', !this.hasClientLane);
       this.headRow.replaceChildren();
       this.headRow.append(heading('col', 'time', 'time'));
       // The style hides this in a story, which has a clock of its own.
       this.headRow.firstChild.append(make('span', 'utc', ' (UTC)'));
       for (let id = 1; id <= size; id++) this.headRow.append(heading('col', 'lane'));
       this.headRow.append(heading('col', 'lane web', 'clients, faults'));
-      this.table.setAttribute('aria-colcount', size + 2);
+      // A row that spans the former columns would distort the measurement.
+      for (const cell of this.body.querySelectorAll('.space td')) cell.colSpan = this.columnCount;
+      this.table.setAttribute('aria-colcount', this.columnCount);
       this.measure();
     }
 
@@ -215,7 +221,7 @@
     space(height, row = make('tr', 'space')) {
       row.ariaHidden ??= 'true';
       const cell = row.firstChild || row.insertCell();
-      if (cell.colSpan !== this.lanes + 2) cell.colSpan = this.lanes + 2;
+      if (cell.colSpan !== this.columnCount) cell.colSpan = this.columnCount;
       cell.style.height = `${height}px`;
       return row;
     }
@@ -247,14 +253,16 @@
         if (lane > size) cell.className = 'web';
         else if (node && node.known) cell.className = `lane ${this.band(node, state)}`;
         else cell.className = 'lane unknown';
-        if (isLine(row) && (first.node === lane || (first.node === 0 && lane === size + 1))) cell.append(this.label(first, lane, size));
+        if (isLine(row) && lane === (laneOf(first) || size + 1)) cell.append(this.label(first, lane, size));
         element.append(cell);
       }
       if (isLine(row)) return element;
       // Heartbeats stand in the lane of their sender. Folded rows can be long, so only their last lines are searched.
       const beats = row.kind === 'beats' ? tape.lines.slice(Math.max(row.a, row.b - 60), row.b + 1) : [];
       const senders = [...new Set(beats.map((line) => (line.kind === 'beatSent' ? line.node : line.peer)))];
-      element.children[Math.min(size, ...(senders.length ? senders : [1]))].append(this.folded(row, first, last, senders));
+      const lane = row.kind === 'offline' ? first.peer : row.kind === 'script' && row.a === row.b ? first.node : Math.min(size, ...(senders.length ? senders : [1]));
+      const label = element.children[lane].appendChild(this.folded(row, first, last, senders));
+      label.classList.toggle('left', this.standsLeft(lane));
       return element;
     }
 
@@ -290,15 +298,20 @@
       }
       label.append(dot, text);
       label.title = plain(line.raw);
-      // In the last lanes of a narrow screen the words stand to the left of the dot.
-      const room = (this.width - this.timeWidth) / (size + 1) * (size + 2 - lane);
       if (lane > size) return label;
-      const left = room < 190 && lane > 1 && lane * 90 > room;
+      const room = this.roomFrom(lane);
+      const left = this.standsLeft(lane);
       label.classList.toggle('left', left);
       const free = left ? this.width - this.timeWidth - room : room;
       text.style.maxWidth = `${Math.max(60, Math.min(330, free - 34))}px`;
       return label;
     }
+
+    // The pixels from the beginning of this lane to the right edge.
+    roomFrom(lane) { return this.width - this.rails[lane] + RAIL; }
+
+    // In the last lanes of a narrow screen the words stand to the left of the dot.
+    standsLeft(lane) { return lane > 1 && this.roomFrom(lane) < Math.min(190, this.rails[lane] - this.timeWidth); }
 
     folded(row, first, last, senders) {
       const lines = row.b - row.a + 1;
@@ -306,12 +319,18 @@
       if (row.kind === 'beats') {
         const beats = row.sent || lines;
         words = `${beats} heartbeat${beats === 1 ? '' : 's'}${senders.length > 1 ? ` of ${senders.length} leaders` : ''}`;
+      } else if (row.kind === 'offline') {
+        // A cut link also ends connections, although the node keeps running.
+        const reports = this.tape.lines.slice(row.a, row.b + 1);
+        const isOffline = reports.some((line) => line.down || line.kind === 'webLost');
+        words = isOffline ? `node_${first.peer} offline` : `disconnected from ${phrases.listIds(reports.map((line) => line.node))}`;
       } else {
-        words = { setup: 'the nodes start', script: '⚡ control of timers and message delivery' }[row.kind] || `${lines} lines folded`;
+        words = { setup: 'the nodes start', online: 'nodes connect', script: '⚡ control of timers and message delivery' }[row.kind] || `${lines} lines folded`;
       }
       if (row.skipped) words += `, ${row.skipped} skipped`;
-      if (last.at - first.at >= 500) words += `, ${lasted(last.at - first.at)}`;
-      const label = make('span', 'fold', words);
+      if (last.at - first.at >= 500 && row.kind !== 'offline') words += `, ${lasted(last.at - first.at)}`;
+      const label = make('span', 'fold');
+      label.append(make('span', '', words));
       const button = make('button', 'expand', 'show');
       button.type = 'button';
       button.setAttribute('aria-label', `show these ${lines} lines one by one`);
@@ -323,7 +342,7 @@
       const { tape, view, rails } = this;
       this.paths = [];
       const y = (number) => (number - from) * ROW + ROW / 2;
-      this.dots = tape.rows.slice(from, to).flatMap((row, n) => (isLine(row) ? [{ x: rails[tape.lines[row.a].node], y: y(from + n) }] : []));
+      this.dots = tape.rows.slice(from, to).flatMap((row, n) => (isLine(row) ? [{ x: rails[laneOf(tape.lines[row.a])], y: y(from + n) }] : []));
       for (let number = from; number < to; number++) {
         const row = tape.rows[number];
         if (!isLine(row)) continue;
@@ -343,12 +362,12 @@
 
     arrow(line, number, cause, rails, y) {
       const { view } = this;
-      if (cause.node === line.node) return;
+      if (laneOf(cause) === laneOf(line)) return;
       const at = this.at.has(cause) ? this.at.get(cause) : this.tape.rowOf(Math.max(0, this.tape.posOf(cause)));
       const lit = view.lit && view.lit.has(line) && view.lit.has(cause);
       const late = line.at < cause.at;
       const name = `arrow a-${line.kind}${lit ? ' lit' : ''}${late ? ' skew' : ''}${this.tape.posOf(line) >= view.pos ? ' later' : ''}`;
-      const [x1, x2] = [rails[cause.node], rails[line.node]];
+      const [x1, x2] = [rails[laneOf(cause)], rails[laneOf(line)]];
       if (Math.abs(number - at) > MAX_SPAN && !lit) {
         this.paths.push([`${name} far`, `M${x2 + Math.sign(x1 - x2) * 26},${y(number) - 14} L${x2 + Math.sign(x1 - x2) * 6},${y(number) - 3}`]);
         return;

@@ -29,6 +29,15 @@
   // `client split-vote` and scenarios inject many of these faults. They share a row.
   const SCRIPTED = ['hold', 'mark', 'pass', 'lose', 'flow', 'timer'];
 
+  // A node that stops or starts causes a line for each of its connections. Returns the kind of row that they share, or ''.
+  function connectionRow({ kind, state }) {
+    if (kind === 'peer') return state === 'connected' ? 'online' : 'offline';
+    return { webHeard: 'online', webLost: 'offline' }[kind] || '';
+  }
+
+  // The lane of the ladder in which a line stands: that of the node which it is about, or 0 for clients and faults.
+  const laneOf = (line) => line.node || (connectionRow(line) ? line.peer : 0);
+
   // Finds the causes of each line among the lines above it. A line `shows` names, each for a range of entries or of
   // time, and `needs` names that its causes show: see client/page/causes.rs.
   class Causes {
@@ -92,6 +101,7 @@
       this.lines.length = 0;
       this.dropped = 0;
       this.rows = [];
+      this.hasClientLane = false;
       this.open = new WeakSet();
       this.head = fold.empty(size);
       this.checkpoints = [{ pos: 0, state: fold.empty(size) }];
@@ -127,6 +137,7 @@
         this.lastTimes[line.node] = line.at;
         changed = Math.min(changed, this.insert(line));
         this.causes.add(line);
+        this.hasClientLane ||= laneOf(line) === 0;
         // A claim names the lines that decide it.
         if (line.kind === 'claim') line.causes = this.lines.filter((one) => line.lines.includes(one.raw));
       }
@@ -250,13 +261,15 @@
         else if (isBusy && !NEVER_COLLAPSED.has(line.kind)) kind = 'burst';
         else if (this.isSetup(line, last)) kind = 'setup';
         else if (line.kind === 'fault' && SCRIPTED.includes(line.does)) kind = 'script';
+        else if (!this.whole && line.step === undefined) kind = connectionRow(line) || kind;
         if (this.open.has(line)) kind = 'line';
         const flag = FLAGS[line.kind] ? FLAGS[line.kind](line) : 0;
         const top = Math.max(line.term, last ? last.top : 0);
         const sent = line.kind === 'beatSent' ? 1 : 0;
         const skipped = line.skipped || 0;
         const short = last && line.at - lines[last.a].at < 60000 && pos - last.a < MAX_COLLAPSED;
-        if (kind !== 'line' && last && last.kind === kind && short) {
+        const isSameKind = last?.kind === kind && (kind !== 'offline' || lines[last.a].peer === line.peer);
+        if (kind !== 'line' && isSameKind && short) {
           Object.assign(last, { b: pos, top, flags: last.flags | flag, sent: last.sent + sent, skipped: last.skipped + skipped });
         } else {
           if (kind === 'beats') this.joinBeats();
@@ -323,5 +336,5 @@
     }
   }
 
-  Object.assign(Page, { MARK, Tape });
+  Object.assign(Page, { MARK, Tape, laneOf });
 })();

@@ -1,6 +1,7 @@
 //! Tests the page in the window of a laptop with a screen of 1366 x 768 pixels, and in half of that window.
 
 use super::play::open_story;
+use super::restarts::{open, start_and_elect, stopped_cluster};
 use super::sentences::play;
 use super::*;
 
@@ -36,4 +37,41 @@ fn arrows_suggest_no_message_that_was_not_sent() {
     assert_eq!(browser.eval("document.querySelectorAll('#ring .opinion').length"), "2");
     play(&browser, "crash 1");
     browser.wait_until("!document.querySelector('#ring .opinion')");
+}
+
+/// Returns a JavaScript expression that counts the matching elements which are on the screen, and not covered.
+fn count_visible(selector: &str) -> String {
+    format!(
+        "[...document.querySelectorAll('{selector}')].filter(at => {{
+             const {{ x, width, top, bottom }} = at.getBoundingClientRect();
+             return [top + 2, bottom - 2].every(y => at.contains(document.elementFromPoint(x + width / 2, y)));
+         }}).length"
+    )
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn live_page_fits_a_laptop() {
+    let mut cluster = stopped_cluster();
+    start_and_elect(&mut cluster, &[1, 2, 3]);
+    let (_web, browser) = open(&cluster);
+    browser.set_viewport(1366, 625);
+    cluster.append("grüße");
+    browser.wait_until(&shown_committed_on("grüße", 3));
+
+    // The lines about the connections to a stopped node share a row, unless a heartbeat comes between them.
+    cluster.inject_fault(1, "timer off").unwrap();
+    cluster.kill(3);
+    browser.wait_until("[...ladder.querySelectorAll('.fold')].some(at => at.innerText.includes('node_3 offline'))");
+    assert_eq!(browser.eval(&count_visible("th.web, #live, #speed")), "0");
+    submit_string(&browser, "from the page");
+    browser.wait_until(&format!("{} === 1", count_visible("th.web")));
+
+    // The button "live" disappears after its use, but the keyboard focus must stay on the page.
+    browser.run_script("Page.run.step(-1)");
+    browser.wait_until(&format!("{} === 2", count_visible("#live, #speed")));
+    browser.run_script("live.focus()");
+    browser.press_keys(ENTER);
+    browser.wait_until("live.disabled && document.activeElement.id === 'play'");
+    assert_no_page_errors(&browser);
 }

@@ -46,7 +46,7 @@ fn labels_of_stop_and_start_fit_on_a_laptop() {
     cluster.start_node(2);
     let (_web, browser) = open(&cluster);
     browser.set_viewport(1366, 768);
-    let labels = "[...document.querySelectorAll('.k-webLost .text, .k-webHeard .text')]";
+    let labels = "[...document.querySelectorAll('.k-webLost .text, .k-webHeard .text, .fold')]";
     browser
         .wait_until(&format!("['node_1', 'node_2'].every(name => {labels}.some(at => at.innerText.includes(name)))"));
     let clipped = format!("{labels}.filter(at => at.scrollWidth > at.clientWidth).map(at => at.innerText).join()");

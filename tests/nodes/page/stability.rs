@@ -207,7 +207,7 @@ fn timestamp_link_opens_its_line_or_reports_it_missing() {
         (
             last_timestamp,
             "scrub.value = 9; scrub.dispatchEvent(new Event('input'))",
-            "Page.run.view.focus === Page.run.tape.lines[9]",
+            "Page.run.view.focus === Page.run.tape.lines[Page.run.tape.rows[9].b]",
         ),
         (last_timestamp, &format!("{first_entry}.click()"), "Page.run.view.entry && !Page.run.view.focus"),
     ] {
