@@ -23,7 +23,7 @@
    */
 
   const OPEN_WALKTHROUGH_LABEL = 'See it again, slowly';
-  // A text with more characters gets a smaller font, so that it fits.
+  // If the text and its hint have more characters, they get a smaller font, so that they fit.
   const LONG_TEXT_LENGTH = 195;
 
   class Caption {
@@ -81,7 +81,8 @@
       this.updateAnnouncements(choice);
 
       const text = this.chooseText(state, choice);
-      this.paragraph.classList.toggle('long-text', text.length > LONG_TEXT_LENGTH);
+      const length = text.length + (hint?.length ?? 0);
+      this.paragraph.classList.toggle('long-text', length > LONG_TEXT_LENGTH);
       say(this.stepCounter, isOpen ? `${stepIndex + 1}/${steps.length} ` : '');
       say(this.text, hint === null ? '' : text);
       say(this.hint, hint ?? '');

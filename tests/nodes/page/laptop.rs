@@ -67,6 +67,15 @@ fn live_page_fits_a_laptop() {
     submit_string(&browser, "from the page");
     browser.wait_until(&format!("{} === 1", count_visible("th.web")));
 
+    // A bookmarks bar takes another 30 pixels.
+    for (width, height) in [(683, 768), (1366, 595), (1366, 625)] {
+        browser.set_viewport(width, height);
+        browser.wait_until(&format!("innerHeight === {height}"));
+        browser.wait_until(&format!("{} >= 6", count_visible("#ladder tbody .time")));
+        browser.wait_until(&format!("{} === 8", count_visible("#logs .cell")));
+        assert_eq!(browser.eval(&count_visible("#caption, #pane-do input")), "4", "{width} x {height}");
+    }
+
     // The button "live" disappears after its use, but the keyboard focus must stay on the page.
     browser.run_script("Page.run.step(-1)");
     browser.wait_until(&format!("{} === 2", count_visible("#live, #speed")));
