@@ -40,6 +40,8 @@
       this.aimed = aims(box, on.change);
       // The indexes that are in view.
       this.columns = [];
+      // The anchor with which they were chosen.
+      this.anchor = null;
       // Measures the strings.
       this.pen = make('canvas').getContext('2d');
       // How many pixels to leave free, because the table was still too wide with the cells that should fit.
@@ -71,7 +73,8 @@
         node.first, node.cells.length, node.commit, node.snap, node.term, node.role, node.up, node.known, node.hasLog, node.heard, variablesOf(state, node),
         columns.map((i) => fold.cell(node, i)),
       ])]);
-      const movesByItself = view.pos === null && !anchor;
+      const movesByItself = view.pos === null && !anchor && !this.anchor;
+      this.anchor = anchor;
       if (key === this.box.said || (movesByItself && this.aimed())) return;
       this.box.said = key;
       const table = fixed(make('table', state.nodes.length > 5 ? 'most-nodes' : state.nodes.length > 3 ? 'many' : ''));

@@ -43,11 +43,23 @@ fn logs_page_to_the_first_entry_and_back() {
     assert_eq!(page_by_keyboard(&browser, "newer entries", 21), (1..=21).collect());
     assert_eq!(browser.eval("Page.run.view.anchor"), "null", "the table must follow the log again");
 
-    // A click on an entry keeps the columns, and the End key leaves them.
+    // A click on an entry and a step keep the columns, and the End key leaves them.
     click(&browser, "first entry");
     click(&browser, "node_1, 2@1");
     browser.wait_until(&format!("{} && {INDEXES}.startsWith('1,2,')", caption_contains("Entry 2 ")));
+    browser.press_keys(LEFT);
+    browser.wait_until(&format!("document.body.matches('.back') && {INDEXES}.startsWith('1,2,')"));
     browser.press_keys(END);
+    browser.wait_until(&shows_end);
+
+    // A moving pointer freezes the table, but not against its own buttons.
+    click(&browser, "first entry");
+    browser.run_script(
+        "const move = () => logs.dispatchEvent(new Event('pointermove'));
+         addEventListener('click', move);
+         setInterval(move, 50)",
+    );
+    click(&browser, "last entry");
     browser.wait_until(&shows_end);
     assert_no_page_errors(&browser);
 }
