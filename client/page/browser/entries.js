@@ -44,7 +44,7 @@
       const compacted = state.nodes.filter((node) => node.snap >= index);
       if (compacted.length > 0) return `A snapshot has replaced entry ${index} on ${listNodes(compacted)}.`;
 
-      const limit = 'It can read old strings from a running node, but not no-ops or writes to keys.';
+      const limit = 'The live page can read only committed strings, and not no-ops or writes to keys.';
       return `The page does not know what this node stores at index ${index}. ${limit}`;
     }
 

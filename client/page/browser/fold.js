@@ -39,7 +39,7 @@
       timedOut: null,
       // Whether a line of this node or of a peer has shown it running.
       hasRun: false,
-      // Identifies its process: its START line, or else the line from which on no restart can have been missed.
+      // Identifies its process: its START line, or else its first line. After missing lines, it counts as a new process.
       firstLine: null,
       // Whether a line has shown where its log ends. Until then, `cells` is empty, but the log may not be.
       hasLog: false,

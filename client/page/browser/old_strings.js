@@ -26,6 +26,8 @@
       this.entries = new Map();
       /** @type {number | null} the last index that the node knew to be committed; null until it has answered */
       this.committed = null;
+      // The `oldestKnownEntry` in the newest state of the process.
+      this.oldestKnownEntry = '';
       this.isReading = false;
       // Describes the last read, so that the same one is not made again.
       this.lastAttempt = '';
@@ -122,7 +124,10 @@
      * @returns {State}
      */
     addTo(state) {
-      return { ...state, nodes: state.nodes.map((node) => this.addToNode(state, node)) };
+      for (const node of this.tape.head.nodes) this.cacheOf(node).oldestKnownEntry = oldestKnownEntry(node);
+
+      const nodes = state.nodes.map((node) => this.addToNode(state, node));
+      return { ...state, nodes: state.factsOnly ? nodes : nodes.map((node) => withEntriesOfEqualLogs(node, nodes)) };
     }
 
     /**
@@ -131,13 +136,17 @@
      * @returns {Node}
      */
     addToNode(state, node) {
-      const { entries, committed } = this.cacheOf(node);
+      const cache = this.cacheOf(node);
+      const { entries, committed } = cache;
       if (committed === null) return node;
 
-      const nodeNow = this.tape.head.nodes[node.id - 1];
-      const isUnchanged = hasSameOldEntries(node, nodeNow);
+      // If the process has kept that entry, it has also kept all earlier ones (the Log Matching Property).
+      const isUnchanged = oldestKnownEntry(node) === cache.oldestKnownEntry;
+      // A read shows that its entries are committed now, but not since when.
+      const isPresent = node === this.tape.head.nodes[node.id - 1];
 
-      // If no line has shown the log, it has at least the committed entries.
+      // If no line has shown the log, it has at least the committed entries. `commit` makes their cells solid, while
+      // the table's commitIndex stays unknown (`hasCommit`).
       const copy = !node.hasLog && isUnchanged ? { ...node, first: committed + 1, commit: committed } : { ...node };
 
       copy.readEntry = (index) => {
@@ -145,13 +154,14 @@
         if (!entry) return undefined;
 
         // At an earlier moment, the node may have had another entry at this index, which was then overwritten.
-        const hasLine = index >= copy.first;
-        const isSameEntry = hasLine ? fold.cell(node, index)?.t === entry.t : index <= node.commit || isUnchanged;
+        const isSameEntry = index < copy.first
+          ? index <= node.commit || isUnchanged
+          : fold.cell(node, index)?.t === entry.t;
         if (!isSameEntry) return undefined;
 
         // A line has the exact command: a read cannot tell an `append` from an `append-to` with one string.
         const text = fold.textOf(state, index, entry.t) || entry.w;
-        return { t: entry.t, w: text, isCommitted: node === nodeNow };
+        return { t: entry.t, w: text, isCommitted: isPresent };
       };
       return copy;
     }
@@ -174,14 +184,41 @@
   }
 
   /**
-   * Returns true if the node still has the entries that it had before its first known entry. By the Log Matching
-   * Property, that is the case if it still has that entry.
-   * @param {Node} nodeThen
-   * @param {Node} nodeNow
+   * Returns the index and term of the first entry that the node's lines show, such as `9@2`.
+   * @param {Node} node
    */
-  function hasSameOldEntries(nodeThen, nodeNow) {
-    const isSameProcess = nodeThen.firstLine === nodeNow.firstLine;
-    return isSameProcess && nodeThen.first === nodeNow.first && nodeThen.cells[0]?.t === nodeNow.cells[0]?.t;
+  function oldestKnownEntry({ first, cells }) {
+    return `${first}@${cells[0]?.t ?? '?'}`;
+  }
+
+  /**
+   * Completes the old entries of a node from the nodes that have the same ones. A stopped node answers no read.
+   * @param {Node} node
+   * @param {Node[]} nodes
+   * @returns {Node}
+   */
+  function withEntriesOfEqualLogs(node, nodes) {
+    const peers = nodes.filter((peer) => haveSameOldEntries(node, peer));
+
+    /** @param {number} index */
+    const readEntry = (index) => {
+      const isOldLogEntry = node.snap < index && index < node.first;
+      const sources = isOldLogEntry ? [node, ...peers] : [node];
+      return sources.map((source) => fold.cell(source, index)).find(Boolean);
+    };
+    return { ...node, readEntry };
+  }
+
+  /**
+   * Returns true if both nodes have committed the same entry after their unknown ones. By the Log Matching Property,
+   * their logs are identical up to that entry.
+   * @param {Node} a
+   * @param {Node} b
+   */
+  function haveSameOldEntries(a, b) {
+    const index = Math.max(a.first, b.first);
+    const term = fold.cell(a, index)?.t;
+    return a.commit >= index && b.commit >= index && term !== undefined && term === fold.cell(b, index)?.t;
   }
 
   Object.assign(Page, { OldStrings });

@@ -41,7 +41,7 @@ fn second_start_shows_the_strings_of_the_first() {
 
     // The strings are there before the election, while commitIndex is still 0.
     (1..=3).for_each(|node| cluster.start_node(node));
-    let (_web, browser) = open(&cluster);
+    let (web, browser) = open(&cluster);
     let old_row = "stored | grüße | stored | +a, b | last";
     (1..=3).for_each(|node| wait_for_row(&browser, node, old_row));
     assert_eq!(browser.eval("[...logs.querySelectorAll('td.commit, .solid')].map(at => at.innerText).join()"), "0,0,0");
@@ -57,13 +57,22 @@ fn second_start_shows_the_strings_of_the_first() {
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 
-    // The nodes had the same entries at the election.
+    // A node had the same entries at the election, even if it has restarted since.
+    cluster.kill(3);
+    cluster.start_node(3);
+    browser.wait_until("(node => node.firstLine.term === 2 && node.commit === 6)(Page.run.state().nodes[2])");
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(line => line.kind === 'voteSelf'))");
     wait_for_row(&browser, 3, old_row);
-    browser.run_script("Page.run.goLive()");
+
+    // A new tab cannot read from a stopped node, but that node has committed the same log as the others.
+    cluster.kill(3);
+    browser.open("about:blank");
+    browser.open(&web.url(1, "/"));
+    (1..=3).for_each(|node| wait_for_row(&browser, node, &format!("{old_row} | no-op")));
+    browser.wait_until(&format!("{READS}.includes('1/1')"));
 
     // A stopped node keeps its strings, and one with a new disk has none.
-    (1..=3).for_each(|node| cluster.kill(node));
+    (1..=2).for_each(|node| cluster.kill(node));
     (1..=3).for_each(|node| fs::remove_dir_all(cluster.data_dir(node)).unwrap());
     cluster.start_node(3);
     wait_for_row(&browser, 3, "");
@@ -114,7 +123,7 @@ fn earlier_moment_shows_no_string_of_a_later_entry() {
     cluster.wait_for_equal_logs();
     browser.open("about:blank");
     browser.open(&web.url(1, "/"));
-    wait_for_row(&browser, 1, "stored | no-op | grüße | last");
+    wait_for_row(&browser, 1, "no-op | no-op | grüße | last");
     browser.wait_until(&format!("{READS}.includes('1/1')"));
     wait_for_updates(&browser);
 
