@@ -54,7 +54,7 @@ fn count_visible(selector: &str) -> String {
 fn live_page_fits_a_laptop() {
     let mut cluster = stopped_cluster();
     start_and_elect(&mut cluster, &[1, 2, 3]);
-    let (_web, browser) = open(&cluster);
+    let (web, browser) = open(&cluster);
     browser.set_viewport(1366, 625);
     cluster.append("grüße");
     browser.wait_until(&shown_committed_on("grüße", 3));
@@ -76,11 +76,20 @@ fn live_page_fits_a_laptop() {
         assert_eq!(browser.eval(&count_visible("#caption, #pane-do input")), "4", "{width} x {height}");
     }
 
+    browser.set_viewport(683, 768);
+    click(&browser, "Faults");
+    browser.wait_until(&format!("{} === 1", count_visible("#pane-break .main")));
+
     // The button "live" disappears after its use, but the keyboard focus must stay on the page.
     browser.run_script("Page.run.step(-1)");
     browser.wait_until(&format!("{} === 2", count_visible("#live, #speed")));
+    browser.wait_until(&format!("{} >= 5", count_visible("#ladder tbody .time")));
     browser.run_script("live.focus()");
     browser.press_keys(ENTER);
     browser.wait_until("live.disabled && document.activeElement.id === 'play'");
+
+    browser.open("about:blank");
+    browser.open(&web.url(1, "/#figure7"));
+    browser.wait_until(&format!("{} === 3", count_visible("#logs td.next")));
     assert_no_page_errors(&browser);
 }
