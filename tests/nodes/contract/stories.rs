@@ -4,6 +4,7 @@
 //! Users save links that encode a whole story or name a built-in one. Those links must keep working, so a story command
 //! must never change its effect. Each link in `tests/released/links.txt` must still produce the same log lines.
 
+use raft_lab::event::mark::Mark;
 use raft_lab::text::checksum::crc32;
 
 use super::programs::{client_command, expect_exit};
@@ -68,13 +69,29 @@ fn play_and_collect_strings(link: &str, array_name: &str, field_name: &str) -> V
 /// Plays `link`, and returns its row for `RELEASED_LINKS`: the checksum of the output, and the link. The checksum
 /// covers only the nodes' log lines, because a story's explanatory text and assertions may change between releases.
 fn expected_row(link: &str) -> String {
-    let is_node_line = |line: &String| line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
-    let log: String = play_and_collect_strings(link, "lines", "raw")
-        .into_iter()
-        .filter(is_node_line)
-        .map(|line| line + "\n")
-        .collect();
+    let is_name = link.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+
+    let mut log = String::new();
+    for line in play_and_collect_strings(link, "lines", "raw") {
+        let is_node_line = line.split(' ').nth(1).is_some_and(|source| source.starts_with("node_"));
+        if is_node_line {
+            log += &if is_name { mask_disk_ids(&line) } else { line };
+            log.push('\n');
+        }
+    }
     format!("{:08x} {link}", crc32(0, log.as_bytes()))
+}
+
+/// The simulator seeds the disk IDs from a story's whole text, so they change with the narration of a built-in story.
+/// The mark at the end of a line is removed too, because its checksum depends on them.
+fn mask_disk_ids(line: &str) -> String {
+    let mut masked = Mark::strip(line).to_string();
+    for word in line.split([' ', ',']) {
+        if word.len() == 16 && word.chars().all(|c| c.is_ascii_hexdigit()) {
+            masked = masked.replace(word, "ID");
+        }
+    }
+    masked
 }
 
 #[test]
