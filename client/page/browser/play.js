@@ -186,8 +186,8 @@
     get title() {
       const level = this.levels.findIndex(({ name }) => name === this.goal?.level);
       if (level >= 0) return { title: this.levels[level].title, next: (this.goal.reached !== null && this.levels[level + 1]) || null };
-      // The reader may have changed the story, and an old link has older texts. The title still tells which one it is.
-      const commands = (story) => story.filter((line) => !/^[#?]/.test(line));
+      // The reader may have changed the story, and an old link has older texts and claims. The title still tells which one it is.
+      const commands = (story) => story.filter((line) => !/^([#?]|(see|never)\b)/.test(line));
       const at = this.ready.findIndex(({ story, title }) => this.story.some((line) => line.startsWith(`# ${title}: `)) && commands(story)[0] === commands(this.story)[0]);
       if (at < 0) return null;
       const { story, title, group, branch } = this.ready[at];
