@@ -204,16 +204,19 @@
     foot(state, columns, from, picked) {
       const foot = make('tfoot');
       const addRow = (name, cells) => foot.insertRow().append(heading('row', 'corner', name), ...(from > 1 ? [make('td')] : []), ...cells);
-      const lead = fold.leader(state);
+      // A bug can give the newest term several leaders.
+      const leaderTerm = fold.leader(state)?.term;
+      const leaders = state.nodes.filter((node) => node.up && node.role === 'LEADER' && node.term === leaderTerm);
       addRow('stored on', columns.map((i) => {
         // Counts the copies of the leader's entry. If it has none there, the entry that most nodes have counts.
-        const terms = (lead && fold.cell(lead, i) ? [lead] : state.nodes).flatMap((node) => fold.cell(node, i)?.t ?? []);
-        if (!terms.length) {
+        const sources = leaders.some((node) => fold.cell(node, i)) ? leaders : state.nodes;
+        const cells = sources.flatMap((node) => fold.cell(node, i) ?? []);
+        if (!cells.length) {
           // The entry is unknown, but all nodes that have committed this index have the same one.
           const sure = state.nodes.filter((node) => node.commit >= i);
           return make('td', 'most', sure.length ? entries.copies(state, { i, t: 0 }, sure, '≥') : '');
         }
-        const [holders, t] = terms.map((term) => [entries.holdersOf(state, { i, t: term }), term]).sort((a, b) => b[0].length - a[0].length)[0];
+        const [holders, t] = cells.map((cell) => [entries.holdersOf(state, { ...cell, i }), cell.t]).sort((a, b) => b[0].length - a[0].length)[0];
         return make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', entries.copies(state, { i, t }, holders, '≥'));
       }));
       const lost = columns.map((i) => state.fates.findLast((fate) => fate.line && fate.i === i));
