@@ -136,8 +136,8 @@ impl LeaderState {
 
         let reason = if entry.term < term {
             format!(
-                "{leader} committed {entry}, an entry from an earlier term, when it knew of only {copies} of \
-                 {cluster_size} nodes with an entry from its current term {term}"
+                "{leader} committed {entry}, an entry from an earlier term, before it could commit an entry from its \
+                 current term {term}"
             )
         } else {
             format!("{leader} committed {entry} when it knew of copies on only {copies} of {cluster_size} nodes")

@@ -25,7 +25,7 @@ str_enum! {
     LeaderAppendOnly "Leader Append-Only (a leader deletes no entry, §5.3)",
     /// A leader commits only entries that a majority has stored. It commits an entry of an earlier term only together
     /// with an entry of its own term (§5.3, §5.4.2).
-    CommitByMajority "no commit without a majority (§5.3, §5.4.2)",
+    CommitByMajority "the leader's commit rule (§5.3, §5.4.2)",
     /// A node's commit index never decreases, except on restart (Figure 2).
     CommitGrows "a running node's commitIndex never decreases",
     /// No two nodes apply different entries at the same index, and each applies entries in order (§5.4.3).
