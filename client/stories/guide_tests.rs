@@ -4,9 +4,9 @@
 use raft_lab::event::mark::Mark;
 use raft_lab::play;
 
-use super::PAGE_STORIES;
 use super::level::LEVELS;
 use super::link::decode_fragment;
+use super::{PAGE_STORIES, guide_section};
 use crate::manual;
 
 const GUIDE: &str = "client/docs/raft.md";
@@ -57,6 +57,27 @@ fn linked_stories_run() {
     for Passage { fragment, story, .. } in passages {
         assert_eq!(play::story(&story).wrong, None, "#{fragment} is not a story");
     }
+}
+
+#[test]
+fn menu_has_the_order_and_headings_of_the_guide() {
+    let guide = manual::read(GUIDE);
+    let mut linked = Vec::new();
+    for section in guide.split("\n## ") {
+        let heading = section.lines().next();
+        for after_link_start in section.split(STORY_LINK_START).skip(1) {
+            let (name, _) = after_link_start.split_once(')').unwrap();
+            let is_first_link = linked.iter().all(|(earlier, _)| *earlier != name);
+            if is_first_link && name != "levels" {
+                linked.push((name, heading));
+            }
+        }
+    }
+
+    let menu = Vec::from_iter(PAGE_STORIES.iter().map(|story| (story.name, guide_section(story.name))));
+    let (first, others) = menu.split_at(linked.len());
+    assert_eq!(first, linked);
+    assert!(others.iter().all(|(_, heading)| heading.is_none()), "{others:?}");
 }
 
 #[test]

@@ -1,18 +1,16 @@
-// The menu of the simulation. It lists the built-in *stories*, which are scripts for a simulated cluster, in four
-// groups. A *level* is a story that poses a puzzle. The menu takes the place of the logs until the reader's first move.
+// The menu of the simulation. It lists the built-in *stories*, which are scripts for a simulated cluster. Those of the
+// guide come first, under its headings. A *level* is a story that poses a puzzle. The menu takes the place of the logs
+// until the reader's first move.
 (() => {
   const { Page } = /** @type {any} */ (window);
   // `make(tag, className, text)` creates an element.
   const { levels, make } = Page;
-  /** @typedef {{name: string, title: string, text: string, group: string}} Story see client/page/play.rs */
+  /**
+   * See client/page/play.rs.
+   * @typedef {{name: string, title: string, text: string, group: string, section: string | null}} Story
+   */
 
-  /** @type {Record<string, string>} */
-  const GROUP_HEADINGS = {
-    story: 'Watch a story',
-    exercise: 'Key/value assignment, task 1 (five nodes)',
-    level: 'Solve a level',
-    bug: 'Find the bug',
-  };
+  const GUIDE_NOTE = 'Watch these stories in order. They follow the guide How Raft works (client/docs/raft.md).';
 
   // Matches the space between two sentences.
   const SENTENCE_BREAK = /(?<=[.?]) /;
@@ -23,21 +21,48 @@
    * @param {boolean} levelsFirst
    */
   function showMenu(box, stories, levelsFirst) {
-    let groups = Object.keys(GROUP_HEADINGS);
-    if (levelsFirst) groups = ['level', ...groups.filter((group) => group !== 'level')];
+    const guideStories = stories.filter((story) => story.section);
+    const otherStories = stories.filter((story) => story.group === 'story' && !story.section);
+    const storyGroups = [
+      ...makeGuideGroup(guideStories),
+      ...makeGroup(guideStories.length > 0 ? 'Other stories' : 'Watch a story', otherStories),
+    ];
+    const levelGroup = makeGroup('Solve a level', stories.filter((story) => story.group === 'level'));
 
-    const elements = [];
-    for (const group of groups) {
-      const members = stories.filter((story) => story.group === group);
-      if (members.length === 0) continue;
-
-      const list = make('ul');
-      list.append(...members.map(makeItem));
-      elements.push(make('h2', '', GROUP_HEADINGS[group]), list);
+    if (levelsFirst) {
+      box.replaceChildren(...levelGroup, ...storyGroups);
+    } else {
+      box.replaceChildren(...storyGroups, ...levelGroup);
     }
-
-    box.replaceChildren(...elements);
     box.scrollTop = 0;
+  }
+
+  /** @param {Story[]} stories */
+  function makeGuideGroup(stories) {
+    if (stories.length === 0) return [];
+
+    const elements = [make('h2', '', 'Learn Raft'), make('p', 'hint', GUIDE_NOTE)];
+    for (const heading of new Set(stories.map((story) => story.section))) {
+      const members = stories.filter((story) => story.section === heading);
+      elements.push(make('h3', '', heading), makeList(members));
+    }
+    return elements;
+  }
+
+  /**
+   * @param {string} heading
+   * @param {Story[]} stories
+   */
+  function makeGroup(heading, stories) {
+    if (stories.length === 0) return [];
+    return [make('h2', '', heading), makeList(stories)];
+  }
+
+  /** @param {Story[]} stories */
+  function makeList(stories) {
+    const list = make('ul');
+    list.append(...stories.map(makeItem));
+    return list;
   }
 
   /**
@@ -64,7 +89,7 @@
   }
 
   /**
-   * Returns one sentence about a story: for a level its task, for a bug its question, and otherwise its first sentence.
+   * Returns one sentence about a story: for a level its task, and otherwise its first sentence.
    * @param {Story} story
    */
   function summaryOf(story) {
@@ -74,13 +99,11 @@
   }
 
   /**
-   * A story begins with the line `# TITLE: INTRODUCTION`. A story with a bug is introduced by its second line instead,
-   * which is `? QUESTION`.
+   * A story begins with the line `# TITLE: INTRODUCTION`.
    * @param {Story} story
    */
-  function introductionOf({ title, text, group }) {
-    const [firstLine, secondLine] = text.split('\n').map((line) => line.trim());
-    if (group === 'bug') return secondLine.slice('? '.length);
+  function introductionOf({ title, text }) {
+    const firstLine = text.split('\n')[0].trim();
     return firstLine.slice(`# ${title}: `.length);
   }
 

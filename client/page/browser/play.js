@@ -190,9 +190,10 @@
       const commands = (story) => story.filter((line) => !/^([#?]|(see|never)\b)/.test(line));
       const at = this.ready.findIndex(({ story, title }) => this.story.some((line) => line.startsWith(`# ${title}: `)) && commands(story)[0] === commands(this.story)[0]);
       if (at < 0) return null;
-      const { story, title, group, branch } = this.ready[at];
+      const { story, title, group, section, branch } = this.ready[at];
       const changed = group !== 'empty' && commands(story).join('\n') !== commands(this.story).join('\n');
-      const next = this.ready.slice(at + 1).find((one) => one.group !== 'empty');
+      // The levels come after the guide's last story.
+      const next = this.ready.slice(at + 1).find((one) => (section ? one.section : one.group !== 'empty')) ?? this.levels[0];
       return { title, changed, branch: changed ? null : branch, next: group === 'empty' ? null : next };
     }
   }

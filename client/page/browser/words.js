@@ -128,7 +128,7 @@
       this.go.classList.toggle('main', !this.answers.firstChild);
       this.next.hidden = !end || !next;
       this.next.classList.toggle('main', Boolean(this.goal));
-      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${this.goal ? 'level' : 'story'}: ${next.title}` });
+      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${next.group === 'level' ? 'level' : 'story'}: ${next.title}` });
       // If the button with the focus is gone, the one that goes on gets the focus.
       const at = document.activeElement;
       if (held && !(this.box.contains(at) && at.getClientRects().length)) (this.go.hidden ? this.next : this.go).focus();

@@ -77,7 +77,7 @@ fn clicks_deliver_messages_and_back_button_undoes_them() {
         "true",
         "the link to the live run must be hidden"
     );
-    for text in ["Figure 8", "Lost request", "Two of five", "make a node delete a log entry", "Find the bug"] {
+    for text in ["Figure 8", "Lost request", "Two of five", "make a node delete a log entry", "client/docs/raft.md"] {
         assert!(browser.eval(MENU_TEXT).contains(text), "{text}");
     }
     click(&browser, "Time out node_1");
