@@ -54,7 +54,8 @@ fn format_overview(groups: &[Group]) -> String {
         "The command-line client of raft-lab, a replicated log of strings.\n\n\
          {USAGE}\n\n\
          {commands}{OPTIONS}\n\
-         Run `client COMMAND --help` for details, or `client help all` for all commands.\n"
+         Run `client COMMAND --help` for details, or `client help all` for all commands.\n\
+         New to Raft? Read the guide, client/docs/raft.md.\n"
     )
 }
 

@@ -110,6 +110,7 @@ fn first_screen_fits_in_80_columns() {
 fn commands_without_docker_append_a_string() {
     let [cluster, append] = ["-- cluster", "-- append"]
         .map(|part| command(part).strip_prefix("cargo run --bin client -- ").expect("the command runs the client"));
+    assert!(cluster.contains("--http-base 12341"), "the guide's links need this port");
     build_image();
 
     let script = format!(

@@ -456,6 +456,7 @@ fn short_help_fits_terminal_and_points_to_all_commands() {
     );
     // The help must fit on a 24-row terminal, together with the command line and the next prompt.
     assert!(short_help.lines().count() <= 22 && short_help.contains("`client help all`"), "{short_help}");
+    assert!(short_help.contains("client/docs/raft.md"), "{short_help}");
     let all_commands = listed_commands(&help_output(&["help", "all"]));
     assert_eq!(all_commands.len(), 22, "{all_commands:?}");
     for name in &all_commands {
