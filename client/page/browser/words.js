@@ -2,6 +2,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, levels, make, meaning, say } = Page;
+  const SHOW_VERDICT = 'Show the safety check';
   const STUDENT_HINT = 'Click Run, or the clock beside a node to let it run until it calls another node. Click a message to deliver it.';
   const HINT = 'Click Run to let time pass, or the clock beside a node to make it time out. Click a message to deliver it.';
 
@@ -53,14 +54,18 @@
     begin(lines, { title, ready, goal, choosesLevel, file }, place, showsMenu) {
       const known = place ? this.all : [];
       this.all = [];
+      const lastEvent = lines.findLastIndex((line) => !meaning.isWords(line) && line.kind !== 'claim');
+      const lastWords = lines.findLastIndex(meaning.isWords);
       lines.forEach((line, at) => {
         if (!meaning.isWords(line)) return;
         const one = read(line, at);
+        // A question without answers also hides the later lines if these are only texts: they explain the verdict.
+        one.hidesRest = one.answers.length > 0 || (one.asks && lastEvent < at && at < lastWords);
         // The title stands beside the words, and is not said twice.
         if (title && one.words.startsWith(`${title.title}: `)) one.words = one.words.slice(title.title.length + 2).replace(/^(?!node_)./, (char) => char.toUpperCase());
         const before = known.find(({ words }) => words === one.words);
         if (before && before.answer !== undefined) one.answer = before.answer;
-        else if (place && one.answers.length && at < (place.pos ?? Infinity)) one.answer = null;
+        else if (place && one.hidesRest && at < (place.pos ?? Infinity)) one.answer = null;
         if (one.answers.length) Object.assign(line, { words: `? ${one.words}`, raw: line.raw.split('|')[0].trimEnd() });
         this.all.push(one);
       });
@@ -75,7 +80,7 @@
 
     // How many lines the reader may see: those through the first open question that comes after the first `seen` lines.
     open(lines, seen) {
-      const asks = this.all.find((one) => one.answers.length && one.answer === undefined && one.at >= seen);
+      const asks = this.all.find((one) => one.hidesRest && one.answer === undefined && one.at >= seen);
       return asks ? asks.at + 1 : lines.length;
     }
 
@@ -91,7 +96,7 @@
     // The reader goes on without an answer.
     skip(seen) {
       const one = this.at(seen);
-      if (one && one.answers.length && one.answer === undefined) one.answer = '';
+      if (one && one.hidesRest && one.answer === undefined) one.answer = '';
     }
 
     choose(one, answer) {
@@ -123,7 +128,8 @@
       this.answers.replaceChildren(...choices);
       this.branch.hidden = !branch || !end;
       this.go.hidden = free || end || Boolean(this.goal);
-      this.go.textContent = playing ? 'Pause' : 'Continue';
+      const showsVerdictNext = one?.hidesRest && !one.answers.length && one.answer === undefined;
+      this.go.textContent = playing ? 'Pause' : showsVerdictNext ? SHOW_VERDICT : 'Continue';
       // While a question is open, its answers are the main buttons.
       this.go.classList.toggle('main', !this.answers.firstChild);
       this.next.hidden = !end || !next;
@@ -144,7 +150,8 @@
     choices(one) {
       if (!one || !one.asks || one.answer !== undefined) return [];
       if (one.answers.length) return [...one.answers].sort().map((answer) => button(answer, () => this.choose(one, answer)));
-      return [button('Show the safety check', () => { one.answer = null; this.on.judge(); })];
+      if (one.hidesRest) return [];
+      return [button(SHOW_VERDICT, () => { one.answer = null; this.on.judge(); })];
     }
 
     // Was the last answer right? The reply also stays beside the next text of the story.

@@ -307,7 +307,10 @@ fn exercise_stories_pause_at_required_screenshots() {
 #[ignore = "long, needs chromedriver"]
 fn safety_verdict_is_hidden_until_requested() {
     let browser = Browser::start();
-    let _client = open_story(&browser, "#wrong-1");
+    // This link has its question before the run.
+    let links = include_str!("../../released/links.txt");
+    let link = links.split_whitespace().find(|link| link.starts_with("story._23.What.is.wrong_3F.1")).unwrap();
+    let _client = open_story(&browser, &format!("#{link}"));
     assert_eq!(browser.eval("document.querySelector('#verdict').checkVisibility({visibilityProperty: true})"), "false");
     assert_eq!(browser.eval("document.querySelectorAll('#ladder .broken').length"), "0");
     assert_readable_contrast(&browser);
