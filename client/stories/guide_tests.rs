@@ -132,3 +132,35 @@ fn manual_lists_every_story_and_level() {
         assert!(page.contains(&format!("`{}`", story.name)), "client/docs/play.md lacks {}", story.name);
     }
 }
+
+#[test]
+fn stories_have_small_steps_and_state_their_rule() {
+    // A single `deliver` among five nodes can print almost this many.
+    const MAX_LINES_PER_STEP: usize = 40;
+    const MAX_TEXT_LENGTH: usize = 180;
+
+    for Passage { fragment, story, .. } in passages() {
+        assert!(story.contains("The rule: "), "#{fragment} states no rule");
+
+        let output = play::story(&story).lines;
+        let mut lines_since_stop = 0;
+        for (step, line) in (1..).zip(story.lines()) {
+            if line.starts_with(['#', '?']) {
+                assert!(line.chars().count() <= MAX_TEXT_LENGTH, "#{fragment} has too long a text: {line}");
+                lines_since_stop = 0;
+            } else if !line.starts_with("lab ") && !line.starts_with("see ") && !line.starts_with("never ") {
+                lines_since_stop += output.iter().filter(|printed| printed.step == step).count();
+                assert!(lines_since_stop <= MAX_LINES_PER_STEP, "#{fragment} needs a stop before line {step}");
+            }
+        }
+        assert_eq!(lines_since_stop, 0, "#{fragment} does not end with a text");
+    }
+}
+
+/// The other ending of `figure8` starts at its question, and each file in client/wrong starts with that of its story.
+#[test]
+fn figure_8_and_buggy_stories_have_one_question() {
+    for story in PAGE_STORIES.iter().filter(|story| story.name == "figure8" || story.name.starts_with("wrong-")) {
+        assert_eq!(story.text.matches("\n? ").count(), 1, "{}", story.name);
+    }
+}

@@ -194,7 +194,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
         browser.wait_until("!Page.run.player.playing && Page.run.view.pos > Page.stop");
         pause_count += 1;
     }
-    assert_eq!(pause_count, 6);
+    assert_eq!(pause_count, 14);
     assert_eq!(browser.eval("document.querySelector('#logs .lost').title"), "2@2 no-op");
     // In part (d), the entry at index 2 has been overwritten, although a majority had stored it.
     let terms_at_index_2 = "Page.run.state().nodes.slice(1).map(n => Page.fold.cell(n, 2).t).join()";
