@@ -110,7 +110,8 @@
 
     // `size`: the number of nodes. `view`: see main.js, with `live`: new lines are shown as they come; `focusPos`: the
     // position of `focus`; `broken`: the texts of lines that break a property; `silent`: since when no news comes, or
-    // ''; `request(line, peer)`: see story.js.
+    // ''; `request(line, peer)`: see story.js; `endsAtFocus`: the chosen line is the lowest in sight, so that all other
+    // rows show what has led to it.
     show(size, view) {
       this.view = view;
       this.head(size);
@@ -129,13 +130,14 @@
       if (pos < 0) return;
       const top = this.tape.rowOf(pos) * ROW;
       const { height } = this;
-      if (top < this.box.scrollTop || top > this.box.scrollTop + height - 2 * ROW) {
+      const { endsAtFocus } = this.view;
+      if (endsAtFocus || top < this.box.scrollTop || top > this.box.scrollTop + height - 2 * ROW) {
         this.own = true;
         // The box scrolls only as far as its rows reach, and the newest ones are not drawn yet: an empty row stands for
         // them.
         const missing = this.tape.rows.length * ROW - this.body.offsetHeight;
         if (missing > 0) this.body.append(this.space(missing));
-        this.box.scrollTop = Math.max(0, top - height / 2);
+        this.box.scrollTop = Math.max(0, endsAtFocus ? top + ROW - height : top - height / 2);
       }
     }
 
@@ -380,7 +382,7 @@
     stubs(line, number, rails, y) {
       // A message of a student's node may still wait for a click.
       const asks = (line.kind === 'voteSelf' && !this.tape.head.held) || (line.kind === 'append' && line.role === 'LEADER');
-      if (!asks) return;
+      if (!asks || this.tape.posOf(line) >= this.view.pos) return;
       for (let peer = 1; peer <= this.lanes; peer++) {
         if (peer === line.node || line.hit & (1 << peer)) continue;
         const request = this.view.request(line, peer);

@@ -1,7 +1,7 @@
 // The open story. Until the reader has answered a question, the page shows no lines after it.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { Play, Tools, Words, meaning, messages, runTime, showMenu } = Page;
+  const { Play, QuietScreen, Tools, Words, meaning, messages, runTime, showMenu } = Page;
   const { carriesEntry, termOf, typeOf } = messages;
   // While Run is on, this many milliseconds pass at a time. Each time the whole story is played again, so Run pauses
   // by itself after ten minutes.
@@ -11,12 +11,14 @@
     // `page`: its parts `tape`, `view`, `player` and `verdict`. `at()`: how many lines it shows. `look(line)`,
     // `start()`, `now()`, `lookAtBroken()`: goes to a line, to the beginning, to the end, or to the line that breaks a
     // property. `goOn()`: plays or pauses. `touch()`: something has changed.
-    constructor(page, { pane, band, menu }) {
+    constructor(page, { pane, band, menu, unfold }) {
       this.page = page;
       this.menu = menu;
       this.run = { lines: [], variables: [], verdict: null };
       // An object while Run is on, and a new one each time; else null.
       this.running = null;
+      this.isNarrated = false;
+      this.screen = new QuietScreen(unfold, page.touch);
       this.play = new Play({
         show: (run, place) => this.take(run, place),
         say: (text) => this.words.say(text),
@@ -38,6 +40,7 @@
 
     // An action on a node: see selection.js.
     act(action, { id }, peers = []) {
+      if (this.screen.isFolded) return;
       const links = peers.map((peer) => `${id}->${peer.id} ${peer.id}->${id}`).join(' ');
       this.play.act({ timeout: `timer ${id}`, stop: `crash ${id}`, start: `restart ${id}`, cut: `cut ${links}`, reconnect: `heal ${links}` }[action]);
     }
@@ -57,10 +60,11 @@
       }
     }
 
-    link(a, b, cut) { this.play.act(`${cut ? 'heal' : 'cut'} ${a}->${b} ${b}->${a}`); }
+    link(a, b, cut) { if (!this.screen.isFolded) this.play.act(`${cut ? 'heal' : 'cut'} ${a}->${b} ${b}->${a}`); }
 
     // The message flies first, and arrives then. Later clicks wait for that, so they keep their order.
     async move(ring, message, breaks) {
+      if (this.screen.isFolded) return;
       const does = breaks ? 'drop' : this.tools.click;
       const flight = does === 'duplicate' ? null : ring.send(message, does === 'drop');
       this.play.next(() => flight?.done);
@@ -104,6 +108,7 @@
       const hasTexts = story.filter((line) => /^[#?]/.test(line)).length > 1;
       document.body.classList.toggle('watched', choosesLevel || (Boolean(this.play.title) && hasTexts && !run.goal));
       document.body.classList.toggle('narrated', Boolean(run.goal) || hasTexts);
+      this.isNarrated = hasTexts && !run.goal;
       if (showsMenu) showMenu(this.menu, [...ready, ...levels], choosesLevel);
       this.words.begin(run.lines, this.play, place, showsMenu);
       this.tools.explain(this.play.commands);
@@ -176,12 +181,20 @@
     // Would the sentence on top answer a question that is open, or that the story is playing towards?
     isMuted() { return this.words.asks(this.page.at(), this.page.player.playing); }
 
+    // This changes the sizes of the page's parts, so it comes before they are drawn.
+    updateScreen() {
+      const line = this.page.tape.lines[this.page.at() - 1];
+      this.screen.update({ isNarrated: this.isNarrated, isOver: this.isOver(), isAtText: Boolean(line) && meaning.isWords(line) });
+    }
+
     show(ring, state) {
       const at = this.page.at();
       const messages = this.play.underWay(this.step());
       ring.drawLetters(messages);
+      ring.letters.ariaDisabled = String(this.screen.isFolded);
       ring.drawGrips(state, this.tools.click === 'drop');
       this.tools.show(state, messages.length, Boolean(this.running));
+      this.tools.run.classList.toggle('main', !this.screen.isQuiet);
       this.tools.suggest(this.play.story);
       this.words.show(at, this.isOver(), this.page.player.playing);
     }

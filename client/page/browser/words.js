@@ -133,7 +133,7 @@
       // While a question is open, its answers are the main buttons.
       this.go.classList.toggle('main', !this.answers.firstChild);
       this.next.hidden = !end || !next;
-      this.next.classList.toggle('main', Boolean(this.goal));
+      this.next.classList.toggle('main', this.branch.hidden && (Boolean(this.goal) || one?.at === pos - 1));
       if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${next.group === 'level' ? 'level' : 'story'}: ${next.title}` });
       // If the button with the focus is gone, the one that goes on gets the focus.
       const at = document.activeElement;

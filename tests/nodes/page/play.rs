@@ -212,6 +212,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     browser.run_script("history.back()");
     browser.wait_until("location.hash === '#figure8' && Page.run.view.pos === Page.run.tape.lines.length");
     browser.run_script("Page.run.lookAt(Page.run.tape.lines.find(l => l.words?.startsWith('# (b)')))");
+    click(&browser, "Show the controls");
     click(&browser, "Time out node_3");
     browser.wait_until(&format!("{STORY_TEXT}.includes('(modified)') && Page.run.tape.lines.at(-1).node === 3"));
     let hash = browser.eval("location.hash");
@@ -224,6 +225,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     let question = "Page.run.tape.lines.find(l => l.words?.startsWith('? (c)'))";
     browser.wait_until(question);
     browser.run_script(&format!("Page.run.lookAt({question})"));
+    click(&browser, "Show the controls");
     click(&browser, "Deliver all");
     browser.wait_until(&format!(
         "{STORY_TEXT}.includes('Is it committed? The answer was: no, it is from an earlier term')"

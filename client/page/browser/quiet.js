@@ -1,0 +1,56 @@
+// Keeps the screen quiet while a story narrates: the reader sees one text and one main button. It sets these classes
+// of the body, on which page.css acts:
+//
+// - `foldable`: a move would replace the rest of the story, so the controls of Play are behind one button.
+// - `folded`: these controls are hidden.
+// - `quiet`: the page explains a node, an entry or a line only when the reader has chosen it.
+(() => {
+  const { Page } = /** @type {any} */ (window);
+  const { button, make, say } = Page;
+
+  const WARNING = 'A move replaces the rest of the story. The browser\'s Back button restores it.';
+
+  class QuietScreen {
+    /**
+     * @param {HTMLElement} box gets the button that shows the controls
+     * @param {() => void} onChange
+     */
+    constructor(box, onChange) {
+      this.wantsControls = false;
+      this.isFolded = false;
+      this.isQuiet = false;
+
+      this.warning = make('span', 'hint');
+      this.toggle = button('', () => {
+        this.wantsControls = !this.wantsControls;
+        onChange();
+      });
+      // The mouse does not take the focus, so that the space key still advances the story.
+      this.toggle.addEventListener('mousedown', (/** @type {Event} */ event) => event.preventDefault());
+      box.append(this.toggle, this.warning);
+
+      // Each story opens with folded controls. The reader's own moves change the address without this event.
+      addEventListener('hashchange', () => { this.wantsControls = false; });
+    }
+
+    /**
+     * @param {object} story
+     * @param {boolean} story.isNarrated it has several texts, and is not a level
+     * @param {boolean} story.isOver the page shows its last line
+     * @param {boolean} story.isAtText the last line that the page shows is one of its texts
+     */
+    update({ isNarrated, isOver, isAtText }) {
+      const canFold = isNarrated && !isOver;
+      this.isFolded = canFold && !this.wantsControls;
+      this.isQuiet = canFold || (isNarrated && isAtText);
+      document.body.classList.toggle('foldable', canFold);
+      document.body.classList.toggle('folded', this.isFolded);
+      document.body.classList.toggle('quiet', this.isQuiet);
+
+      say(this.toggle, this.isFolded ? 'Show the controls' : 'Hide the controls');
+      say(this.warning, this.isFolded ? '' : WARNING);
+    }
+  }
+
+  Object.assign(Page, { QuietScreen });
+})();
