@@ -110,6 +110,7 @@
     draw(table) {
       const focused = this.box.contains(document.activeElement) ? document.activeElement.dataset.key : null;
       this.box.replaceChildren(table, make('p', 'legend', 'Solid: committed. Dashed: not known to be committed on this node. t2: term 2. 3@2: index 3, term 2.'));
+      this.box.lastChild.append(make('span', 'bar', ' Bar: nextIndex.'));
       if (!focused) return;
       // At an end of the log, the button that led there is gone.
       const again = this.box.querySelector(`[data-key="${focused}"]`) || this.box.querySelector('button.cell');
@@ -164,12 +165,17 @@
         row.append(old);
       }
       const variables = variablesOf(state, node);
-      for (const i of columns) row.append(this.cell(node, i, variables.next.text === String(i), picked, state));
+      for (const i of columns) row.append(this.cell(node, i, picked, state));
       for (const [name] of VARIABLES) row.append(Object.assign(make('td', name, variables[name].text), { title: variables[name].tooltip }));
+      // A bar marks nextIndex: it stands before that entry, or after the last column.
+      const cells = row.querySelectorAll('.at');
+      const next = node.up ? Number(variables.next.text) - from : NaN;
+      if (cells[next]) cells[next].classList.add('bar-before');
+      else cells[next - 1]?.classList.add('bar-after');
       return row;
     }
 
-    cell(node, i, isNext, picked, state) {
+    cell(node, i, picked, state) {
       const td = make('td', 'at');
       // An entry of which nothing is known has term 0.
       const entry = fold.cell(node, i) ?? (i < node.first ? { t: 0, w: '' } : null);
@@ -178,7 +184,7 @@
         return td;
       }
       if (!entry) {
-        td.append(make('span', isNext && node.up ? 'void next' : 'void', ''));
+        td.append(make('span', 'void', ''));
         return td;
       }
       const look = fold.fateOf(state, i, entry.t)?.skipped ? 'skipped' : i <= node.commit ? 'solid' : 'dashed';
