@@ -99,6 +99,9 @@ fn single_file_page_works_offline_and_matches_client() {
 
     super::variables::assert_next_index_goes_back(&browser);
 
+    browser.run_script("location.hash = '#basics'");
+    super::course::follow_the_guide(&browser);
+
     // Solve a puzzle. The page must remember the result, even though it was opened from a `file://` URL.
     browser.run_script("location.hash = '#nobody-wins'");
     for node in 1..=3 {
