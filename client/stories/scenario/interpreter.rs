@@ -26,7 +26,7 @@ use raft_lab::wire::fault::Fault;
 
 use super::claims::ClaimChecker;
 use super::faults::StoryFaults;
-use super::harness::{Harness, SETTLE_TIME, ScenarioResult};
+use super::harness::{Harness, SETTLE_TIME, ScenarioError, ScenarioResult};
 use super::renumber::offset_terms_and_indexes;
 use super::runnable_story::RunnableStory;
 use super::{requests, timers};
@@ -68,6 +68,10 @@ impl Interpreter<'_> {
                 }
                 _ => interpreter.run_command(line, later_lines)?,
             }
+        }
+
+        if let Some(error) = &story.error_after_lines {
+            return Err(ScenarioError::CheckFailed(error.clone()));
         }
         Ok(FinishedStory { term_before_story: interpreter.story_base.term })
     }

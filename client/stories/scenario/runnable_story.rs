@@ -21,8 +21,10 @@ pub struct RunnableStory {
     pub pre_vote: Option<bool>,
     /// If set, an existing cluster keeps its leader. Otherwise the leader is deposed before the story starts.
     pub keeps_leader: bool,
-    /// All lines except the description.
+    /// The lines to execute, without the description.
     pub lines: Vec<Line>,
+    /// The simulator's error for the command after `lines`, if the story cannot run to its end.
+    pub error_after_lines: Option<String>,
 }
 
 impl RunnableStory {
@@ -34,9 +36,13 @@ impl RunnableStory {
             return Err(error);
         }
 
-        let simulation_error = play::story(text).wrong;
-        if let Some(error) = simulation_error {
-            return Err(error);
+        // A command may be impossible only because an earlier claim has failed: for example, an expected message was
+        // never sent. Such a story runs up to that command, so that the user sees the failed claim.
+        let played = play::story(text);
+        if let Some(error) = &played.wrong
+            && played.failed_claims().is_empty()
+        {
+            return Err(error.clone());
         }
 
         if let Some(line) = lines.iter().find(|line| needs_simulator(&line.says)) {
@@ -49,8 +55,19 @@ impl RunnableStory {
             return Err("a story must start with a command like `lab 3`".to_string());
         };
 
+        let last_played_step = played.lines.last().map_or(0, |line| line.step);
+        lines.truncate(last_played_step);
+
         let description = take_leading_comment(&mut lines).unwrap_or_default();
-        Ok(RunnableStory { name: name.to_string(), description, size, pre_vote, keeps_leader: false, lines })
+        Ok(RunnableStory {
+            name: name.to_string(),
+            description,
+            size,
+            pre_vote,
+            keeps_leader: false,
+            lines,
+            error_after_lines: played.wrong,
+        })
     }
 }
 

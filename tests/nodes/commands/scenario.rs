@@ -241,6 +241,22 @@ fn story_accepts_any_line_ending() {
 }
 
 #[test]
+fn failed_claim_is_reported_before_a_later_impossible_command() {
+    for (claim, expected) in [
+        ("never 1: LEADER", "line 6, \"never 1: LEADER\": found a matching line"),
+        // This fails only in the simulator, because real nodes start before the story. It still must not pass.
+        ("never 1: START", "line 7, \"deliver 1->2\": no such message is in flight"),
+    ] {
+        let story = format!("# Выборы\nlab 3\n\ntimer 1\ndeliver\n{claim}\ndeliver 1->2\n");
+        let output = run_client(&["scenario", "-"], story.as_bytes());
+
+        let printed = combined_output(&output);
+        assert_eq!(output.status.code(), Some(1), "{printed}");
+        assert!(printed.contains(expected) && !printed.contains("> deliver 1->2"), "{printed}");
+    }
+}
+
+#[test]
 fn invalid_scenario_is_rejected() {
     for (arguments, input, expected) in [
         (&["scenario", "spilt-vote"][..], "", "unknown story \"spilt-vote\"; did you mean split-vote?"),
