@@ -183,11 +183,62 @@ pub trait Rules: TrustRules {
     }
 }
 
+/// A failure here names the broken rule. `tests/transcripts` and `tests/simulation` test all rules in whole clusters.
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A leader may miss one heartbeat. The other rules are tested in `tests/transcripts` and `tests/simulation`.
+    #[test]
+    fn node_has_one_vote_per_term() {
+        let rule = "`may_vote`: a node votes for at most one candidate per term (§5.2)";
+        assert!(Paper.may_vote(None, NodeId(1)), "{rule}");
+        assert!(Paper.may_vote(Some(NodeId(1)), NodeId(1)), "{rule}");
+        assert!(!Paper.may_vote(Some(NodeId(1)), NodeId(2)), "{rule}");
+    }
+
+    #[test]
+    fn vote_requires_an_up_to_date_log() {
+        let rule = "`up_to_date`: a candidate's log must be at least as up-to-date as the voter's (§5.4.1)";
+        let own_last = EntryId::new(4, 2);
+        assert!(Paper.up_to_date(own_last, own_last), "{rule}");
+        assert!(Paper.up_to_date(EntryId::new(3, 3), own_last), "{rule}");
+        assert!(!Paper.up_to_date(EntryId::new(3, 2), own_last), "{rule}");
+        assert!(!Paper.up_to_date(EntryId::new(5, 1), own_last), "{rule}");
+    }
+
+    #[test]
+    fn election_requires_a_majority() {
+        let rule = "`wins`: a candidate wins with the votes of more than half of all nodes (§5.2)";
+        assert!(Paper.wins(2, 3), "{rule}");
+        assert!(!Paper.wins(1, 3), "{rule}");
+        assert!(!Paper.wins(2, 4), "{rule}");
+    }
+
+    #[test]
+    fn follower_checks_the_previous_entry() {
+        let rule = "`keeps_prefix`: a follower accepts AppendEntries only if it has the previous entry (§5.3)";
+        let prev = EntryId::new(3, 3);
+        assert!(Paper.keeps_prefix(prev, Some(prev)), "{rule}");
+        assert!(!Paper.keeps_prefix(prev, Some(EntryId::new(3, 2))), "{rule}");
+        assert!(!Paper.keeps_prefix(prev, None), "{rule}");
+    }
+
+    #[test]
+    fn leader_counts_copies_only_for_its_own_term() {
+        let rule = "`may_commit`: a leader commits by counting copies only an entry of its current term (§5.4.2)";
+        assert!(Paper.may_commit(4, 4), "{rule}");
+        assert!(!Paper.may_commit(2, 4), "{rule}");
+    }
+
+    #[test]
+    fn follower_commits_only_matching_entries() {
+        let rule = "`follower_commit`: commitIndex rises to min(leaderCommit, index of last new entry) (Figure 2)";
+        assert_eq!(Paper.follower_commit(1, 2, 3), 2, "{rule}");
+        assert_eq!(Paper.follower_commit(1, 3, 2), 2, "{rule}");
+        assert_eq!(Paper.follower_commit(2, 3, 1), 2, "{rule}");
+    }
+
+    /// A leader may miss one heartbeat.
     #[test]
     fn leader_contact_expires_after_two_heartbeats() {
         let second = Duration::from_secs(1);

@@ -56,7 +56,8 @@ use crate::wire::peer;
 #[test]
 fn no_short_story_violates_safety() {
     let result = search("lab 3 pre-vote=off", Bounds { moves: 7, ..Bounds::default() }).unwrap();
-    assert_eq!((result.depth, result.story), (7, None));
+    assert_no_violation(result.story);
+    assert_eq!(result.depth, 7);
 }
 
 /// Covers stories of any length, without crashes or client requests.
@@ -65,7 +66,18 @@ fn no_short_story_violates_safety() {
 fn no_story_of_two_terms_violates_safety() {
     let bounds = Bounds { crashes: 0, appends: 0, reads: 0, highest_term: 2, ..Bounds::default() };
     let result = search("lab 3 pre-vote=off", bounds).unwrap();
-    assert_eq!((result.complete, result.story), (true, None));
+    assert_no_violation(result.story);
+    assert!(result.complete);
+}
+
+/// Fails with the story that the search has found, if any, and with the properties that it violates.
+fn assert_no_violation(commands: Option<Vec<String>>) {
+    let Some(commands) = commands else { return };
+
+    let story = format!("lab 3 pre-vote=off\n{}", commands.join("\n"));
+    let claims = Vec::from_iter(Property::ALL.iter().map(|property| format!("never judge: {}", property.short_name())));
+    let played = super::story(&format!("{story}\n{}", claims.join("\n")));
+    panic!("this story violates safety:\n{story}\n{}", played.failed_claims().join("\n"));
 }
 
 #[test]

@@ -80,7 +80,7 @@ impl DiskTracker {
         let term_votes = self.votes.entry(term).or_default();
         let first_vote = *term_votes.entry(Voter { node, disk }).or_insert(candidate);
         if first_vote != candidate {
-            return fail("one vote", format!("{node} votes for {first_vote} and for {candidate} in t{term}"));
+            return fail("one vote per term", format!("{node} votes for {first_vote} and for {candidate} in t{term}"));
         }
         Ok(())
     }

@@ -2,68 +2,60 @@
 //! (`> timeout 1`), each followed by its expected output.
 
 use std::fs;
+use std::panic::{self, AssertUnwindSafe};
 use std::path::Path;
 
 use super::commands::Interpreter;
 
-enum Part {
-    CommentOrBlank(String),
-    Command { line: String, line_number: usize, expected: Vec<String> },
-}
-
-/// Runs the transcript. Returns a diff of the expected and the actual output, or `None` if they match. With
-/// `UPDATE_TRANSCRIPTS=1`, writes the actual output to the file instead, and returns `None`.
-pub fn run_and_diff(path: &Path) -> Option<String> {
-    let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-
-    // Build two versions of the whole file: one with the expected output, and one with the actual output.
-    let mut interpreter = Interpreter::default();
-    let mut expected_lines = Vec::new();
-    let mut actual_lines = Vec::new();
-    for part in parse(&text) {
-        match part {
-            Part::CommentOrBlank(line) => {
-                expected_lines.push(line.clone());
-                actual_lines.push(line);
-            }
-            Part::Command { line, line_number, expected } => {
-                expected_lines.push(format!("> {line}"));
-                expected_lines.extend(expected);
-
-                actual_lines.push(format!("> {line}"));
-                match interpreter.run(&line) {
-                    Ok(output) => actual_lines.extend(output),
-                    Err(error) => panic!("{}:{line_number}: {line}: {error}", path.display()),
-                }
-            }
-        }
-    }
+/// Runs the transcript, and fails if its output differs. With `UPDATE_TRANSCRIPTS=1`, writes the actual output to the
+/// file instead. A failure quotes the transcript's first comment, which describes the correct behaviour.
+pub fn check_file(path: &Path) -> Result<(), String> {
+    let text = fs::read_to_string(path).map_err(|error| error.to_string())?;
+    let actual_lines = run(&text)?;
 
     let should_update = std::env::var_os("UPDATE_TRANSCRIPTS").is_some_and(|value| value == "1");
     if should_update {
-        fs::write(path, actual_lines.join("\n") + "\n").unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    } else if actual_lines != expected_lines {
-        let difference = format_diff(&expected_lines, &actual_lines);
-        return Some(format!("\n{} has different output (- expected, + actual):\n\n{difference}", path.display()));
+        return fs::write(path, actual_lines.join("\n") + "\n").map_err(|error| error.to_string());
     }
-    None
+
+    let expected_lines = Vec::from_iter(text.lines().map(String::from));
+    if actual_lines == expected_lines {
+        return Ok(());
+    }
+
+    let comment = Vec::from_iter(text.lines().take_while(|line| line.starts_with('#'))).join("\n");
+    let difference = format_diff(&expected_lines, &actual_lines);
+    Err(format!(
+        "{comment}\n\nThe output differs (- expected, + actual):\n{difference}\n\
+         If the new output is correct: UPDATE_TRANSCRIPTS=1 cargo test --lib transcripts"
+    ))
 }
 
-fn parse(text: &str) -> Vec<Part> {
-    let mut parts = Vec::new();
-    for (index, line) in text.lines().enumerate() {
-        let line_number = index + 1;
+/// Returns the transcript's lines, with the actual output in place of the expected one. If a command fails, the error
+/// has the lines so far.
+fn run(text: &str) -> Result<Vec<String>, String> {
+    let mut interpreter = Interpreter::default();
+    let mut lines = Vec::new();
+    for (line_number, line) in (1..).zip(text.lines()) {
         if line.is_empty() || line.starts_with('#') {
-            parts.push(Part::CommentOrBlank(line.to_string()));
+            lines.push(line.to_string());
         } else if let Some(command) = line.strip_prefix("> ") {
-            parts.push(Part::Command { line: command.to_string(), line_number, expected: Vec::new() });
-        } else if let Some(Part::Command { expected, .. }) = parts.last_mut() {
-            expected.push(line.to_string());
-        } else {
-            panic!("line {line_number}: expected a comment, a command or a command's output: {line}");
+            lines.push(line.to_string());
+            match run_command(&mut interpreter, command) {
+                Ok(output) => lines.extend(output),
+                Err(error) => return Err(format!("{}\n\nline {line_number} fails: {error}", lines.join("\n"))),
+            }
         }
     }
-    parts
+    Ok(lines)
+}
+
+/// Turns a panic into an error. A command panics if a node fails an assertion, or violates a safety property.
+fn run_command(interpreter: &mut Interpreter, command: &str) -> Result<Vec<String>, String> {
+    match panic::catch_unwind(AssertUnwindSafe(|| interpreter.run(command))) {
+        Ok(result) => result,
+        Err(payload) => Err(payload.downcast_ref::<String>().cloned().unwrap_or("see the panic above".to_string())),
+    }
 }
 
 /// Formats the changed lines. The context starts at the preceding command, and ends three lines after the change.
@@ -86,4 +78,19 @@ fn format_diff(expected: &[String], actual: &[String]) -> String {
     lines.extend(added.iter().map(|line| format!("+ {line}")));
     lines.extend(suffix.iter().take(3).map(|line| format!("  {line}")));
     lines.join("\n") + "\n"
+}
+
+#[test]
+fn violation_is_reported_with_its_rule_and_the_run_so_far() {
+    let forged_votes = "# Два лидера
+> cluster 3 pre-vote=off
+> timeout 1
+> timeout 2
+> say 3->1 request-vote-reply term=1 granted=yes
+> say 3->2 request-vote-reply term=1 granted=yes";
+
+    let failure = run(forged_votes).unwrap_err();
+    for part in ["# Два лидера", "node_1 t1 LEADER STATE", "line 6 fails: violated: ", "§5.2"] {
+        assert!(failure.contains(part), "{part:?} is missing from\n{failure}");
+    }
 }

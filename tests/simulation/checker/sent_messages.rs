@@ -61,11 +61,14 @@ impl Checker {
     }
 
     fn check_and_record_vote(&mut self, node: NodeId, term: Term, candidate: NodeId, disk: &SimDisk) -> CheckResult {
-        if disk.durable.voted_for != Some(candidate) {
-            let details =
-                format!("{node} votes for {candidate} in t{term}, but its disk has {:?}", disk.durable.voted_for);
+        let Some(durable_vote) = disk.durable.voted_for else {
+            let details = format!("{node} votes for {candidate} in t{term}, but its disk has no vote");
             return fail("message before its record", details);
+        };
+        if durable_vote != candidate {
+            return fail("one vote per term", format!("{node} votes for {durable_vote} and {candidate} in t{term}"));
         }
+
         self.disk_tracker.check_and_record_vote(node, disk.id, term, candidate)
     }
 
@@ -113,7 +116,11 @@ impl Checker {
     ) -> CheckResult {
         let durable = &disk_of(node, disks).durable;
         if index > durable.last().index {
-            let details = format!("{node} acknowledges {index}, but its disk ends at {}", durable.last());
+            let details = format!(
+                "{node} acknowledges {index}, but its disk ends at {}: a follower must check the previous entry, and \
+                 sync the new ones, before it replies",
+                durable.last()
+            );
             return fail("message before its record", details);
         }
 
