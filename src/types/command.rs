@@ -47,7 +47,8 @@ pub enum Command {
     Names(Arc<Names>),
     /// Appends a string to the string log, the list at [`LOG_KEY`].
     ///
-    /// A [`Session`] is a client id and a sequence number. With one, a retry of the command is not applied again.
+    /// A [`Session`] is a client id and a sequence number. With one, a node's state machine skips a retry of the
+    /// command. `Raft` itself does not.
     Append { session: Option<Session>, text: Arc<str> },
     /// Replaces or extends the list at a key. `session` is as in `Append`.
     Write { session: Option<Session>, write: Arc<KeyWrite> },

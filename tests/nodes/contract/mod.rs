@@ -8,6 +8,7 @@
 //! The expected replies are string literals, so that they are independent of the project's own encoders and parsers.
 //! Change an expected reply only if the release had a bug. A newer version may add fields to the end of any reply.
 
+mod client_example;
 mod compose;
 mod http;
 mod later_additions;
