@@ -17,7 +17,11 @@ impl Raft {
     pub fn opening_records(&self, index: Index) -> Vec<Record> {
         let id = match self.log.id(index) {
             Some(id) if index <= self.commit_index() => id,
-            _ => panic!("a snapshot through {index}, committed is {}", self.commit_index()),
+            _ => panic!(
+                "a snapshot must end between the log's base ({}) and commitIndex ({}), but ends at {index}",
+                self.log.base(),
+                self.commit_index()
+            ),
         };
 
         let mut records = vec![

@@ -143,7 +143,7 @@ impl Log {
         }
 
         let Some(start) = self.position(first) else {
-            panic!("entry {first} is in the snapshot through {}", self.base)
+            panic!("only entries after the snapshot can be read, but the snapshot through {} covers {first}", self.base)
         };
         let count = (last - first + 1) as usize;
         self.entries.range(start..start + count)
@@ -175,7 +175,11 @@ impl Log {
     /// them on another thread.
     #[must_use]
     pub fn compact(&mut self, last: EntryId) -> VecDeque<Entry> {
-        assert_eq!(self.id(last.index), Some(last), "a snapshot of another log");
+        assert_eq!(
+            self.id(last.index),
+            Some(last),
+            "a snapshot that compacts the log must end at one of its entries (§7)"
+        );
 
         let removed_count = (last.index - self.base.index) as usize;
         self.base_checksum = self.checksum(last.index);
@@ -216,7 +220,12 @@ impl Log {
 
     pub fn append(&mut self, entry: Entry) -> Record {
         let last = self.last();
-        assert!(entry.id.index == last.index + 1 && entry.id.term >= last.term, "{} after {last}", entry.id);
+        assert!(
+            entry.id.index == last.index + 1 && entry.id.term >= last.term,
+            "a log must have no gaps, and its terms must not decrease, but {} would follow {last}. A follower \
+             ensures this with the check of the previous entry (§5.3)",
+            entry.id
+        );
 
         self.push(entry.clone());
         Record::Entry(entry)
@@ -226,7 +235,11 @@ impl Log {
     pub fn truncate(&mut self, from: Index) -> Record {
         let position = match self.position(from) {
             Some(position) if position < self.entries.len() => position,
-            _ => panic!("cut from {from} of {}..{}", self.base, self.last()),
+            _ => panic!(
+                "truncation must start inside the log, which begins after {} and ends at {}, but starts at {from}",
+                self.base,
+                self.last()
+            ),
         };
         self.entries.truncate(position);
         self.checksums.truncate(position);
@@ -259,7 +272,11 @@ impl Log {
 
     /// Marks all batches up to this one as synced.
     pub fn mark_persisted(&mut self, number: u64) {
-        assert!(number <= self.last_batch_number, "batch {number} of {}", self.last_batch_number);
+        assert!(
+            number <= self.last_batch_number,
+            "a batch must be written before it is synced, but the last batch is {}, not {number}",
+            self.last_batch_number
+        );
 
         while let Some(batch) = self.pending_batches.pop_front_if(|batch| batch.number <= number) {
             self.durable_index = self.durable_index.max(batch.last_index);
@@ -348,5 +365,11 @@ mod tests {
             log.mark_persisted(2);
             assert_eq!(log.durable(), log.last().index);
         }
+    }
+
+    #[test]
+    #[should_panic(expected = "a log must have no gaps, and its terms must not decrease, but 2@1 would follow 0@0")]
+    fn gap_panics_with_the_invariant() {
+        Log::default().append(Entry { id: EntryId::new(2, 1), command: Command::Noop });
     }
 }

@@ -111,7 +111,11 @@ impl Progress {
 
     /// Forgets the requests in flight, and starts probing at `next_index`.
     pub fn probe(&mut self, next_index: Index) {
-        assert!(next_index > self.match_index, "next {next_index}, match {}", self.match_index);
+        assert!(
+            next_index > self.match_index,
+            "nextIndex ({next_index}) must exceed matchIndex ({})",
+            self.match_index
+        );
 
         self.next_index = next_index;
         self.mode = Mode::Probe { in_flight: false };
@@ -336,7 +340,12 @@ impl Progress {
         }
 
         let Some(prev) = log.id(prev_index) else {
-            panic!("next_index {} of a log {}..{}", self.next_index, log.base(), log.last())
+            panic!(
+                "the entry before nextIndex ({}) must be in the log ({}..{})",
+                self.next_index,
+                log.base(),
+                log.last()
+            )
         };
         let last_index = prev_index + entries.len() as Index;
 

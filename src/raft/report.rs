@@ -211,7 +211,7 @@ impl Raft {
     /// Summarizes the entries from `first` to `last` for a printed line. They must be in the log.
     pub(super) fn span(&self, first: Index, last: Index) -> Span {
         let mut entries = self.log.range(first, last);
-        let Some(first_entry) = entries.next() else { panic!("a span of no entries") };
+        let Some(first_entry) = entries.next() else { panic!("a span must have at least one entry") };
         let last_entry = entries.next_back().unwrap_or(first_entry);
 
         Span::of(first_entry, last_entry, self.log.checksum(last))

@@ -234,7 +234,7 @@ impl Raft {
     ) -> (Raft, Ready) {
         let base = persistent.base;
         let snapshot_end = snapshot.map_or(EntryId::ZERO, |meta| meta.last);
-        assert_eq!(snapshot_end, base, "the log begins where the snapshot ends");
+        assert_eq!(snapshot_end, base, "the log must begin where the snapshot ends (§7)");
 
         // Extension (`trust.rs`): `hello` is how this node introduces itself on a connection. `Trust` later fills in
         // `cluster` and `since` from the log.
@@ -319,8 +319,17 @@ impl Raft {
 
     /// Figure 2: the commit index "increases monotonically".
     pub(super) fn set_commit_index(&mut self, index: Index) {
-        let last = self.log.last().index;
-        assert!(self.commit_index <= index && index <= last, "{} -> {index} of {last}", self.commit_index);
+        let old_index = self.commit_index;
+        let last = self.log.last();
+        assert!(
+            old_index <= index,
+            "commitIndex must not decrease (Figure 2), but would go from {old_index} to {index}"
+        );
+        assert!(
+            index <= last.index,
+            "commitIndex must stay within the log, but would be {index} in a log that ends at {last}. A follower \
+             ensures this with the check of the previous entry, and with step 5 of AppendEntries (Figure 2)"
+        );
 
         self.commit_index = index;
     }
@@ -330,7 +339,13 @@ impl Raft {
     pub(super) fn set_term_and_vote(&mut self, term: Term, voted_for: Option<NodeId>) {
         let is_new_term = term > self.current_term;
         let is_first_vote = term == self.current_term && self.voted_for.is_none() && voted_for.is_some();
-        assert!(is_new_term || is_first_vote, "{voted_for:?} in t{term} after {:?}", self.voted_for);
+        assert!(
+            is_new_term || is_first_vote,
+            "currentTerm must not decrease, and votedFor is set once per term (§5.1, §5.2), but they would go from \
+             t{} and {:?} to t{term} and {voted_for:?}",
+            self.current_term,
+            self.voted_for
+        );
 
         self.current_term = term;
         self.voted_for = voted_for;

@@ -75,7 +75,7 @@ impl Persistent {
 
     /// Discards the entries up to and including `id`, which a snapshot now covers. `sum` is the checksum up to `id`.
     pub fn compact(&mut self, id: EntryId, sum: u32) {
-        assert!(self.has(id), "a snapshot through {id} of a log {}..{}", self.base, self.last());
+        assert!(self.has(id), "a snapshot must end inside the log ({}..{}), but ends at {id}", self.base, self.last());
 
         let covered_count = self.count_through(id.index);
         self.entries.drain(..covered_count);
