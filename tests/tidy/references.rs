@@ -7,17 +7,18 @@ use crate::fail_if_any;
 use crate::project::{read, read_files, root};
 use crate::rust_source::text_before;
 
-/// Each name of a Rust file must belong to an existing file, whether it appears in a page or in a line of Rust or
-/// JavaScript code that starts with `//`.
+/// Each name of a Rust file must belong to an existing file, whether it appears in a page, in a Python file, or in a
+/// line of Rust or JavaScript code that starts with `//`.
 #[test]
 fn files_mentioned_in_comments_exist() {
-    let sources = read_files(&["README.md", "src", "client", "tests"], &[".rs", ".md", ".js"]);
+    let sources = read_files(&["README.md", "src", "client", "tests"], &[".rs", ".md", ".js", ".py"]);
     // A comment may leave out the leading directories.
     let exists = |name: &str| sources.keys().any(|path| path == name || path.ends_with(&format!("/{name}")));
 
     let mut errors = Vec::new();
     for (path, text) in &sources {
-        let prose_lines = text.lines().filter(|line| path.ends_with(".md") || line.trim_start().starts_with("//"));
+        let checks_all_lines = path.ends_with(".md") || path.ends_with(".py");
+        let prose_lines = text.lines().filter(|line| checks_all_lines || line.trim_start().starts_with("//"));
         for name in prose_lines.flat_map(rust_file_names) {
             if !exists(name) {
                 errors.push(format!("{path}: {name}"));
@@ -28,11 +29,11 @@ fn files_mentioned_in_comments_exist() {
     fail_if_any(errors, "These files were renamed or deleted. Update the references.");
 }
 
-/// Returns the words of the line that end with `.rs`, without a leading `../` or `./`.
+/// Returns the words of the line that end with `.rs`, without a leading `../` or `./`, or a full stop.
 fn rust_file_names(line: &str) -> impl Iterator<Item = &str> {
     let is_path_char = |c: char| c.is_ascii_alphanumeric() || "_/.-".contains(c);
     line.split(move |c| !is_path_char(c))
-        .map(|name| name.trim_start_matches("../").trim_start_matches("./"))
+        .map(|name| name.trim_start_matches("../").trim_start_matches("./").trim_end_matches('.'))
         .filter(|name| name.ends_with(".rs") && *name != ".rs")
 }
 

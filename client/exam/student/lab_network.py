@@ -1,14 +1,14 @@
 """The network of the lab for one unchanged node that runs in real time. Python runs this before the student's file.
 
 The node listens on a free port of this machine instead of port 1234. Its calls to node_J:1234 go through the relay of
-client/student/network.rs. All other addresses refuse connections, as in the lab's network.
+client/exam/student/network.rs. All other addresses refuse connections, as in the lab's network.
 This is not a sandbox: the node runs with the user's rights.
 """
 import _socket, _thread, atexit, errno, os, random, re, signal, socket, sys, threading, time, traceback, weakref
 ME, DIRECTORY, LAB = int(os.environ['RAFT_LAB_ID']), int(os.environ['RAFT_LAB_DIRECTORY']), 1234
 
 
-# --- The directory of client/student/network.rs: one line to it, and one line back.
+# --- The directory of client/exam/student/network.rs: one line to it, and one line back.
 def open_line(*words):
     line = _socket.socket(_socket.AF_INET, _socket.SOCK_STREAM)
     line.setblocking(True)

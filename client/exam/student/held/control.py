@@ -1,4 +1,4 @@
-"""The connection from this process to the controller: client/student/world/control.rs.
+"""The connection from this process to the controller: client/exam/student/world/control.rs.
 
 A message is one line of words. If its last word is a length, that many bytes follow. While the node
 is idle, the controller sends it what has arrived, and then how far its time may pass.
