@@ -3,6 +3,7 @@
 
 mod advice;
 mod bench;
+mod broken_rules;
 mod client_with_mocks;
 mod closed_output;
 mod cluster;

@@ -39,10 +39,15 @@ impl Drop for TempDir {
     }
 }
 
-/// Copies the files of a node's data directory, which has no subdirectories.
+/// Copies a directory, such as the data directory of a running node.
 pub fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for file in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        if file.path().is_dir() {
+            copy_dir(&file.path(), &to.join(file.file_name()));
+            continue;
+        }
+
         // Windows cannot read the lock file while the node runs. The file is always empty, so do not read it.
         let bytes = if file.file_name() == "lock" { Vec::new() } else { fs::read(file.path()).unwrap() };
         // Unlike `fs::copy`, this creates a writable file even if the original is read-only.
