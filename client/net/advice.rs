@@ -15,11 +15,12 @@ use raft_lab::types::{NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
 
 use crate::net::connection::{is_local_error, is_other_service};
-use crate::net::status::untrusted_nodes;
+use crate::net::status::{SizeMismatch, untrusted_nodes};
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::runner::Runner;
 
 const MAJORITY_HELP: &str = "help: a majority of the nodes must be running and connected";
+const NO_NODE_HELP: &str = "help: no node is reachable";
 pub const LOCAL_ERROR_HELP: &str = "help: try again, or raise the limits of this program (see `ulimit -a`)";
 const WRONG_PORT_HELP: &str =
     "help: check the addresses in --cluster or CLUSTER: they must be the nodes' own ports, not HTTP ports";
@@ -92,6 +93,9 @@ impl UnreachableNodes {
 
 /// Returns the `help:` line for a cluster without a working leader. `statuses` come from the nodes that have replied.
 pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses: &[&NodeStatus]) -> String {
+    if let Some(mismatch) = SizeMismatch::find(options, statuses.iter().copied()) {
+        return size_mismatch_help(options, mismatch, unreachable, statuses);
+    }
     if options.audience == Audience::Http {
         return format!("{MAJORITY_HELP}; see GET /admin/cluster");
     }
@@ -105,8 +109,9 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
         sentences.push(help);
         sentences.extend(unreachable.hint_after_data_loss(runner, statuses));
     } else if !unreachable.timed_out.is_empty() {
-        // Some nodes seem to be paused, and others may be stopped.
-        sentences.push(MAJORITY_HELP.to_string());
+        // Some nodes seem to be paused, and others may be stopped. Without any reply, the cluster size is unknown.
+        let problem = if statuses.is_empty() { NO_NODE_HELP } else { MAJORITY_HELP };
+        sentences.push(problem.to_string());
         sentences.extend(unreachable.recovery_hint(runner));
     } else if unreachable.has_running_majority(cluster_size) {
         // Enough nodes are running, but they may be cut off from each other.
@@ -119,6 +124,29 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
     if is_heal_worth_trying(cluster_size, unreachable, statuses) {
         sentences.push(heal_hint(options));
     }
+    sentences.join(". ")
+}
+
+/// Returns the `help:` line if the list of addresses does not fit the cluster. It says nothing about a majority.
+fn size_mismatch_help(
+    options: &Options,
+    mismatch: SizeMismatch,
+    unreachable: &UnreachableNodes,
+    statuses: &[&NodeStatus],
+) -> String {
+    if options.audience == Audience::Http {
+        return format!("help: {mismatch}; see GET /admin/cluster");
+    }
+    if let Some(help) = data_loss_help(options, statuses) {
+        return format!("{help}. {mismatch}");
+    }
+
+    let mut sentences = vec![format!("help: {mismatch}")];
+    // If the list is too long, an unreachable node may not exist.
+    if mismatch.lacks_addresses() {
+        sentences.extend(unreachable.recovery_hint(options.runner()));
+    }
+    sentences.push(heal_hint(options));
     sentences.join(". ")
 }
 
@@ -163,7 +191,7 @@ fn stopped_majority_help(runner: Runner, stopped: &[NodeId], cluster_size: usize
             Runner::ClientCluster => "Run `client cluster`; if it is already running, type `start N` in its terminal",
             Runner::Local | Runner::Other => "Check the addresses, or start the nodes",
         };
-        return format!("help: no node is reachable. {how_to_start}");
+        return format!("{NO_NODE_HELP}. {how_to_start}");
     }
 
     let names = join_with_and(stopped);
@@ -245,7 +273,7 @@ mod tests {
             UnreachableNodes::new([(NodeId(2), NoAnswerKind::Silent), (NodeId(3), NoAnswerKind::NoSuchName)]);
         let help = majority_help(&options, &unreachable, &[]);
         assert!(help.contains("start node_3`. If node_2 is paused, run `docker container unpause node_2`"), "{help}");
-        assert!(!help.contains("heal"), "{help}");
+        assert!(!help.contains("heal") && !help.contains("majority"), "{help}");
         let help = majority_help(&options, &UnreachableNodes::new([(NodeId(2), NoAnswerKind::Silent)]), &[]);
         assert!(help.contains("unpause node_2") && help.contains("heal"), "{help}");
     }

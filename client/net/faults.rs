@@ -6,20 +6,37 @@
 use std::collections::BTreeSet;
 
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
-use raft_lab::types::NodeId;
+use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{CutDirection, Fault};
 
 use crate::net::connection::{Connection, local_error};
-use crate::net::status::poll_node;
+use crate::net::status::{SizeMismatch, poll_node};
 use crate::os::thread::start_thread;
-use crate::terminal::options::{Options, parse_integer};
+use crate::terminal::options::{Audience, Options, parse_integer};
 use crate::terminal::output::Failure;
 
-/// Parses a node name: `2` or `node_2`. `command` is the prefix of the error message.
+/// Parses a node name: `2` or `node_2`. `command` is the prefix of the error message. For a node that the list
+/// of addresses lacks, it first asks the cluster whether that list is too short, and warns if so.
 pub fn parse_node(options: &Options, command: &str, word: &str) -> Result<NodeId, Failure> {
     let number = word.strip_prefix("node_").unwrap_or(word);
+
+    let unlisted_numbers = options.cluster.size() + 1..=MAX_CLUSTER_SIZE;
+    let is_unlisted = number.parse().is_ok_and(|number| unlisted_numbers.contains(&number));
+    if is_unlisted {
+        warn_if_list_does_not_fit(options);
+    }
+
     parse_integer(command, number, 1, options.cluster.size()).map(NodeId)
+}
+
+/// Asks the cluster for its size. An argument may be right for the cluster, and wrong only for the list of addresses.
+fn warn_if_list_does_not_fit(options: &Options) {
+    if options.audience == Audience::Terminal
+        && let Some(mismatch) = SizeMismatch::poll(options)
+    {
+        mismatch.warn(options);
+    }
 }
 
 /// Formats a list such as `node_1, node_2`.
@@ -67,6 +84,9 @@ pub fn parse_partition(options: &Options, words: &[String]) -> Result<Vec<Vec<No
     }
 
     if groups.len() < 2 {
+        if !words.is_empty() {
+            warn_if_list_does_not_fit(options);
+        }
         let message = "partition expects at least two groups, like 1,2 3,4,5; all other nodes form one more group";
         return Err(Failure::Usage(message.to_string()));
     }
@@ -152,7 +172,6 @@ mod tests {
     use raft_lab::settings::cluster::Cluster;
 
     use super::*;
-    use crate::terminal::options::Audience;
 
     fn options(size: u64) -> Options {
         let cluster = Cluster::of_size(size).unwrap_or_else(|error| panic!("{error}"));

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use raft_lab::settings::Settings;
 
 use crate::local_node::parse_node_settings;
+use crate::net::status::SizeMismatch;
 use crate::stories::scenario::runnable_story::RunnableStory;
 use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;
@@ -69,6 +70,9 @@ impl<'a> ScenarioConfig<'a> {
         let needed_size = scenario.size;
         let actual_size = self.options.cluster.size();
         if actual_size != needed_size {
+            if let Some(mismatch) = SizeMismatch::poll(self.options) {
+                return Err(Failure::Usage(format!("{name} needs {needed_size} nodes, and {mismatch}")));
+            }
             let message = format!("{name} needs {needed_size} nodes, but the cluster has {actual_size}; {help}");
             return Err(Failure::Usage(message));
         }

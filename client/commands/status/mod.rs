@@ -17,7 +17,7 @@ use raft_lab::wire::client::NodeStatus;
 
 use crate::net::advice::{UnreachableNodes, heal_hint, join_sentences, majority_help, specific_help};
 use crate::net::connection::is_other_service;
-use crate::net::status::{PolledNode, node_failures, poll_all, statuses_of};
+use crate::net::status::{PolledNode, SizeMismatch, node_failures, poll_all, statuses_of};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ignore_closed_output, print_raw, print_report};
 use diagnosis::{AbsentNodes, find_commit_problem};
@@ -77,6 +77,12 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let mut nodes = poll_all(options)?;
     for node in &mut nodes {
         node.query_details();
+    }
+
+    // With one address, the user asks about that node alone.
+    let has_several_addresses = nodes.len() > 1;
+    if has_several_addresses && let Some(mismatch) = SizeMismatch::find(options, statuses_of(&nodes)) {
+        mismatch.warn(options);
     }
 
     if arguments.has("--json") {

@@ -1,7 +1,8 @@
 //! Polls the nodes for their status, and draws conclusions from the replies.
 //!
-//! `poll.rs` requests the status of all nodes. `details.rs` asks a node for what its status does not include, and
-//! `discovery.rs` finds the cluster's addresses. This file finds the leader and the untrusted nodes among the statuses.
+//! `poll.rs` requests the status of all nodes. `details.rs` asks a node for what its status does not include.
+//! `discovery.rs` finds the cluster's addresses, and `size_mismatch.rs` checks their number. This file finds
+//! the leader and the untrusted nodes among the statuses.
 //!
 //! A node that has lost its disk is *untrusted*. Its votes do not count until the user *readmits* it with `client
 //! readmit`, which commits a log entry that registers the new disk. Each status lists the nodes that its sender
@@ -10,6 +11,7 @@
 mod details;
 mod discovery;
 mod poll;
+mod size_mismatch;
 
 use raft_lab::types::{Distrust, NodeId};
 use raft_lab::wire::client::NodeStatus;
@@ -17,6 +19,7 @@ use raft_lab::wire::client::NodeStatus;
 pub use details::{DEFAULT_ELECTION_TIMEOUT, query_active_faults, query_election_timeout};
 pub use discovery::{discover_cluster, loopback_cluster};
 pub use poll::{NodeDetails, PolledNode, connect_with_status, node_failures, poll_all, poll_node, statuses_of};
+pub use size_mismatch::SizeMismatch;
 
 /// Returns the status of the leader, if any. If several nodes report being leader, picks the one with the highest term,
 /// because the others have been deposed.

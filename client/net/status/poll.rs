@@ -129,7 +129,7 @@ pub fn poll_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer
 ///
 /// - If all nodes time out, the attempts take 3 s, 6 s and 12 s. The remaining 9 s are too short for a longer attempt.
 /// - If any node replies, the limit is only 3 s. The first attempt uses that up, so there is no retry.
-fn poll_with_retries(options: &Options, stop_early: StopEarly) -> Vec<PolledNode> {
+pub(super) fn poll_with_retries(options: &Options, stop_early: StopEarly) -> Vec<PolledNode> {
     let mut attempt_timeout = PROBE_TIMEOUT.min(options.timeout);
     let mut waited = Duration::ZERO;
     loop {

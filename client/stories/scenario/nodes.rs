@@ -14,7 +14,7 @@ use raft_lab::types::NodeId;
 
 use crate::local_node::{Process, node_arguments};
 use crate::log_output::feed::{BacklogAs, FeedItem, watch_nodes};
-use crate::net::status::{PolledNode, loopback_cluster, poll_all, statuses_of};
+use crate::net::status::{PolledNode, SizeMismatch, loopback_cluster, poll_all, statuses_of};
 use crate::os::temp_dir::TempDir;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -70,8 +70,12 @@ impl ScenarioNodes {
 
     /// Attaches to an existing cluster, and waits until the log output of each reachable node is being streamed.
     pub fn attach(options: &Options) -> Result<ScenarioNodes, Failure> {
-        // The user may list the addresses in any order, so ask each node for its id.
         let polled = poll_all(options)?;
+        if let Some(mismatch) = SizeMismatch::find(options, statuses_of(&polled)) {
+            mismatch.warn(options);
+        }
+
+        // The user may list the addresses in any order, so use the ids that the nodes report.
         let cluster = cluster_of(&polled)?;
 
         // Watch only the reachable nodes. A thread that watches a stopped node keeps trying to connect, so it would

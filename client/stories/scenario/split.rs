@@ -186,6 +186,12 @@ fn leader_after(harness: &Harness, split_term: Term) -> Option<Leader> {
 
 /// Converts the error of a failed attempt to a message for the user.
 fn explain_error(error: ScenarioError, plan: &SplitPlan, options: &Options) -> Failure {
+    if let Some(mismatch) = plan.size_mismatch
+        && matches!(error, ScenarioError::CheckFailed(_))
+    {
+        return Failure::Failed(format!("split-vote: {mismatch}"));
+    }
+
     // With *pre-vote* (on by default), a node starts an election only if a majority says that it would vote for it.
     // The candidates cannot reach the old leader, so the followers alone must be a majority. If they are not, that is
     // the likely cause of a failed check, and advice helps the user more than the check's message.

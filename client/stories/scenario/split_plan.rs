@@ -19,10 +19,10 @@
 //! ```
 
 use raft_lab::text::join_with_and;
-use raft_lab::types::NodeId;
+use raft_lab::types::{NodeId, majority};
 
 use crate::net::advice::specific_help;
-use crate::net::status::{PolledNode, find_leader_status, poll_all, statuses_of};
+use crate::net::status::{PolledNode, SizeMismatch, find_leader_status, poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
@@ -41,6 +41,8 @@ pub struct SplitPlan {
     pub voters: Vec<NodeId>,
     /// The nodes that have not reported their status. They take no part.
     pub stopped_nodes: Vec<NodeId>,
+    /// A node without an address gets no role, so it may vote, and decide the election.
+    pub size_mismatch: Option<SizeMismatch>,
 }
 
 impl SplitPlan {
@@ -76,7 +78,14 @@ impl SplitPlan {
             let stopped_candidates: Vec<NodeId> = stopped_nodes.into_iter().filter(is_candidate).collect();
             return Err(explain_missing_candidates(options, &polled, &stopped_candidates));
         }
-        Ok(SplitPlan { leader, candidates, voters, stopped_nodes })
+
+        let size_mismatch = SizeMismatch::find(options, statuses_of(&polled));
+        if let Some(mismatch) = size_mismatch
+            && can_unlisted_nodes_elect_candidate(&polled)
+        {
+            return Err(Failure::Failed(format!("split-vote: {mismatch}")));
+        }
+        Ok(SplitPlan { leader, candidates, voters, stopped_nodes, size_mismatch })
     }
 
     /// Returns the voters and the old leader.
@@ -148,6 +157,17 @@ impl SplitPlan {
     }
 }
 
+/// Returns true if a node is connected to so many nodes without an address that their votes and its own are a majority.
+/// The story cannot hold back those votes.
+fn can_unlisted_nodes_elect_candidate(polled: &[PolledNode]) -> bool {
+    let is_listed = |peer: NodeId| polled.iter().any(|listed| listed.node == peer);
+
+    statuses_of(polled).any(|status| {
+        let unlisted_peers = status.peers.iter().filter(|&&(peer, is_connected)| is_connected && !is_listed(peer));
+        1 + unlisted_peers.count() >= majority(status.size as usize)
+    })
+}
+
 /// Returns the error for a cluster in which too few candidates are running.
 fn explain_missing_candidates(options: &Options, polled: &[PolledNode], stopped_candidates: &[NodeId]) -> Failure {
     // Prefer an error that starting a node would not fix, such as a wrong address.
@@ -156,6 +176,9 @@ fn explain_missing_candidates(options: &Options, polled: &[PolledNode], stopped_
         if let Some(help) = specific_help(error) {
             return Failure::Failed(format!("split-vote: {error}; {help}"));
         }
+    }
+    if let Some(mismatch) = SizeMismatch::find(options, statuses_of(polled)) {
+        return Failure::Failed(format!("split-vote: {mismatch}"));
     }
 
     let help = if stopped_candidates.is_empty() {

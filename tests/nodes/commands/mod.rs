@@ -1,6 +1,7 @@
 //! Tests the client's subcommands in `client/commands`. The tests of `client exam` are in `tests/nodes/exam`, and
 //! those of `client web` are in `tests/nodes/server`.
 
+mod address_list;
 mod advice;
 mod bench;
 mod broken_rules;

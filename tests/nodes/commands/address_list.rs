@@ -1,0 +1,65 @@
+//! Tests the client with a list of addresses that is shorter or longer than the cluster.
+
+use std::process::Output;
+
+use crate::common::TestCluster;
+use crate::common::client_harness::{
+    FOLLOWER_STATUS, MockNode, reply_line, run_client, run_until_timeout, unused_address, utf8,
+};
+
+#[track_caller]
+fn assert_list_is_blamed(output: &Output, exit_code: i32, problem: &str) {
+    assert_eq!(output.status.code(), Some(exit_code), "{output:?}");
+    assert!(utf8(&output.stderr).contains(problem), "{output:?}");
+
+    let text = [utf8(&output.stdout), utf8(&output.stderr)].concat();
+    assert!(!text.contains("majority") && !text.contains("rejoin"), "{text}");
+}
+
+#[test]
+fn commands_report_a_list_that_does_not_fit_the_cluster() {
+    let cluster = TestCluster::start_with_fixed_leader(5, &[("FAULTS", "on")]);
+    cluster.append("grüße");
+    cluster.wait_for_equal_logs();
+    let mut addresses = Vec::from_iter((1..=5).map(|node| cluster.address(node).to_string()));
+    addresses.push(unused_address());
+    let run =
+        |count: usize, command: &str| run_client(&[&addresses[..count].join(",")], &Vec::from_iter(command.split(' ')));
+
+    for count in [1, 5] {
+        assert!(!utf8(&run(count, "status").stderr).contains("CLUSTER"), "{count} addresses");
+    }
+    for count in [1, 3] {
+        let output = run(count, "split-vote");
+        assert_list_is_blamed(&output, 1, &format!("CLUSTER lists {count} of 5 nodes"));
+        assert_eq!(utf8(&output.stdout), "", "the command must not start an election");
+    }
+
+    for (command, exit_code) in [
+        ("status", 0),
+        ("status --json", 0),
+        ("partition 3,4 1,2,5", 2),
+        ("partition 1,2,3", 2),
+        ("fault 5 crash", 2),
+        ("scenario --live figure8", 2),
+        ("partition 1", 0),
+        ("heal", 0),
+    ] {
+        assert_list_is_blamed(&run(3, command), exit_code, "CLUSTER lists 3 of 5 nodes");
+    }
+    for command in ["partition 1", "heal"] {
+        assert_list_is_blamed(&run(6, command), 1, "CLUSTER lists 6 addresses, but the cluster size is 5");
+    }
+}
+
+#[test]
+fn timeout_with_a_short_list_is_not_blamed_on_the_majority() {
+    let status = FOLLOWER_STATUS.replace("leader=node_1", "leader=none").replace("size=3", "size=5");
+    let node = MockNode::with_status(&status, |_| reply_line("error no-leader"));
+
+    let addresses = [&*unused_address(), &node.address, &unused_address()];
+    for output in run_until_timeout(&addresses, &[&["append", "ü"]]) {
+        assert_list_is_blamed(&output, 1, "\nhelp: CLUSTER lists 3 of 5 nodes");
+        assert!(utf8(&output.stderr).contains("If node_1 and node_3 are stopped"), "{output:?}");
+    }
+}
