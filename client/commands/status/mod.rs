@@ -75,12 +75,16 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("status")?;
 
     let mut nodes = poll_all(options)?;
-    for node in &mut nodes {
-        node.query_details();
-    }
-
     // With one address, the user asks about that node alone.
     let has_several_addresses = nodes.len() > 1;
+    for node in &mut nodes {
+        node.query_details();
+        // The JSON has no field for the cluster ID.
+        if has_several_addresses && !arguments.has("--json") {
+            node.query_cluster_id_and_close();
+        }
+    }
+
     if has_several_addresses && let Some(mismatch) = SizeMismatch::find(options, statuses_of(&nodes)) {
         mismatch.warn(options);
     }

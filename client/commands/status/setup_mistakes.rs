@@ -24,9 +24,25 @@ const RECONNECT_TIME: Duration = Duration::from_secs(1);
 
 /// Describes the mistake if the nodes that have answered are not the members of one cluster.
 pub fn describe_cluster_mismatch(nodes: &[PolledNode]) -> Option<String> {
-    describe_size_mismatch(nodes)
+    describe_separate_clusters(nodes)
+        .or_else(|| describe_size_mismatch(nodes))
         .or_else(|| describe_duplicate_node(nodes))
         .or_else(|| describe_cluster_id_mismatch(nodes))
+}
+
+/// Nodes of different clusters reject each other. So if the cluster IDs differ although each node is connected to all
+/// its peers, the nodes are not peers, and only the list of addresses is wrong.
+fn describe_separate_clusters(nodes: &[PolledNode]) -> Option<String> {
+    let mut peers = statuses_of(nodes).flat_map(|status| &status.peers);
+    if peers.any(|(_, is_connected)| !is_connected) {
+        return None;
+    }
+
+    let ids = describe_cluster_ids(nodes, |polled| polled.address.clone())?;
+    Some(format!(
+        "These nodes are not one cluster: the cluster ID is {ids}; help: correct CLUSTER or --cluster, so that it \
+         lists the nodes of only one cluster"
+    ))
 }
 
 fn describe_size_mismatch(nodes: &[PolledNode]) -> Option<String> {
@@ -57,24 +73,28 @@ fn describe_duplicate_node(nodes: &[PolledNode]) -> Option<String> {
 
 /// All data directories of one cluster have the same cluster ID.
 fn describe_cluster_id_mismatch(nodes: &[PolledNode]) -> Option<String> {
-    let mut known_ids = Vec::new();
-    for polled in nodes {
-        if let Some(cluster_id) = polled.details.cluster_id {
-            known_ids.push((polled.node, cluster_id));
-        }
-    }
-
-    let ids = describe_disagreement(known_ids)?;
+    let ids = describe_cluster_ids(nodes, |polled| polled.node.to_string())?;
     Some(format!(
         "These nodes are not one cluster: the cluster ID is {ids}. Either side may hold the only copy of its strings, \
-         so delete no data directory; help: if a node runs in the wrong directory, restart it in the right one. \
-         Otherwise see \"Data of two clusters\" in client/docs/data.md"
+         so delete no data directory; help: check the addresses in CLUSTER or --cluster. If a node runs in the wrong \
+         directory, restart it in the right one. Otherwise see \"Data of two clusters\" in client/docs/data.md"
     ))
 }
 
+/// Lists which nodes have which cluster ID, or returns `None` if all known IDs agree. `label` names a node.
+fn describe_cluster_ids(nodes: &[PolledNode], label: fn(&PolledNode) -> String) -> Option<String> {
+    let mut known_ids = Vec::new();
+    for polled in nodes {
+        if let Some(cluster_id) = polled.details.cluster_id {
+            known_ids.push((label(polled), cluster_id));
+        }
+    }
+    describe_disagreement(known_ids)
+}
+
 /// Lists which nodes have which value, as in `1 on node_1, 3 on node_2 and node_3`. Returns `None` if all agree.
-fn describe_disagreement<T: Ord + Display>(values: Vec<(NodeId, T)>) -> Option<String> {
-    let mut nodes_by_value: BTreeMap<T, Vec<NodeId>> = BTreeMap::new();
+fn describe_disagreement<N: Display, T: Ord + Display>(values: Vec<(N, T)>) -> Option<String> {
+    let mut nodes_by_value: BTreeMap<T, Vec<N>> = BTreeMap::new();
     for (node, value) in values {
         nodes_by_value.entry(value).or_default().push(node);
     }

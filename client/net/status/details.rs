@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use raft_lab::event::notice::NotReady;
-use raft_lab::types::{ClusterId, EntryId, MAX_NUMBER};
+use raft_lab::types::{EntryId, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 use raft_lab::wire::fault::Fault;
 use raft_lab::wire::{cluster_id, timers};
@@ -19,15 +19,14 @@ use crate::net::connection::Connection;
 pub const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl PolledNode {
-    /// Fills in `self.details`.
+    /// Fills in `self.details`, except for the cluster ID.
     pub fn query_details(&mut self) {
         self.details = NodeDetails {
             faults: self.connection.as_mut().and_then(query_active_faults),
             sync_duration: self.query_sync_duration(),
             busy_reason: self.query_busy_reason(),
             missing_entry: self.query_missing_entry(),
-            // This comes last, because an older node closes the connection after a request that it does not know.
-            cluster_id: self.query_cluster_id(),
+            cluster_id: None,
         };
     }
 
@@ -63,22 +62,12 @@ impl PolledNode {
         Some(id)
     }
 
-    /// Returns the id of the node's cluster, which shows whether nodes of different clusters have been mixed.
-    fn query_cluster_id(&mut self) -> Option<ClusterId> {
-        // Nodes of different clusters reject each other's connections, so there is no need to ask a node that is
-        // connected to all peers. Avoid the request then, because an older node would log it as invalid.
-        let Ok(status) = &self.status else { return None };
-        let is_connected_to_all_peers = status.peers.iter().all(|(_, is_connected)| *is_connected);
-        if is_connected_to_all_peers {
-            return None;
-        }
-
-        // As in `request` below, put the connection back only after a reply.
-        let mut connection = self.connection.take()?;
-        let reply = request_line(&mut connection, cluster_id::REQUEST)?;
-        let id = cluster_id::parse_response(reply);
-        self.connection = Some(connection);
-        id
+    /// Fills in `self.details.cluster_id`, and closes the connection. A node before 0.11.0 does not know the request,
+    /// logs it as invalid, and may answer no further one.
+    pub fn query_cluster_id_and_close(&mut self) {
+        let Some(mut connection) = self.connection.take() else { return };
+        let reply = request_line(&mut connection, cluster_id::REQUEST);
+        self.details.cluster_id = reply.and_then(cluster_id::parse_response);
     }
 
     fn request(&mut self, request: &Request) -> Option<Answer> {

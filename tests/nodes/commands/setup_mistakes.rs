@@ -122,3 +122,27 @@ fn forgotten_id_is_named() {
     let places = format!("node_2 answers at {} and {}: ", cluster.address(2), cluster.address(3));
     wait_for_only_note(&addresses(&cluster), &[&places, "the same --id", "lists one node twice", "another, empty one"]);
 }
+
+#[test]
+fn address_of_another_healthy_cluster_is_named() {
+    let [own, other] = [3, 2].map(TestCluster::start);
+    let other_side = format!(" on {}", other.address(2));
+    let parts = ["not one cluster: the cluster ID is ", &other_side, "; help: correct CLUSTER"];
+    wait_for_only_note(&[own.address(1), other.address(2), own.address(3)], &parts);
+}
+
+#[test]
+fn cluster_id_is_requested_last_and_only_from_several_nodes() {
+    let [leader, follower] = [LEADER_STATUS, FOLLOWER_STATUS].map(|status| status.replace(":down", ":up"));
+    let old_node = mock_node(&[&leader], "");
+    let new_node = MockNode::with_status(&follower, |line| match line {
+        "cluster" => reply_line("cluster id=93564c4b72ec84b5"),
+        _ => reply_line("end-of-faults"),
+    });
+
+    notes(&[&old_node.address]);
+    assert!(!old_node.requests().contains(&"cluster".to_string()));
+
+    assert_eq!(notes(&[&old_node.address, &new_node.address]), [""; 0]);
+    assert_eq!(old_node.requests().last().unwrap(), "cluster");
+}
