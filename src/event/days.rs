@@ -2,9 +2,22 @@
 
 use std::time::Duration;
 
+use super::{Event, EventKind};
+
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How far a clock may be set back. A larger step back, such as from 22:00 to 07:00, means that midnight has passed.
 const MAX_CLOCK_SETBACK: Duration = Duration::from_secs(2 * 60 * 60);
+/// The same limit at a restart. A node that stops at 21:00 and starts at 20:00 has most likely been down overnight.
+const MAX_SETBACK_AT_START: Duration = Duration::from_secs(5);
+
+/// Returns the time of a line, given the time of its node's `previous` line. This is [`time_after`], except that a
+/// START line may be only 5 s before `previous`.
+pub(crate) fn time_of_line(line: &Event, previous: Duration) -> Duration {
+    match line.fact {
+        EventKind::Start { .. } => add_days_until(line.at, previous.saturating_sub(MAX_SETBACK_AT_START)),
+        _ => time_after(line.at, previous),
+    }
+}
 
 /// Adds whole days to the time of day `at`, until it is at most two hours before `previous`. `previous` is the time
 /// of the preceding line, and may already be past 24:00.
@@ -12,7 +25,10 @@ const MAX_CLOCK_SETBACK: Duration = Duration::from_secs(2 * 60 * 60);
 /// For example, after 23:59, the time 00:01 becomes 24:01. But 23:30 stays as it is: the clock may have been set back.
 #[doc(hidden)]
 pub fn time_after(at: Duration, previous: Duration) -> Duration {
-    let earliest_allowed = previous.saturating_sub(MAX_CLOCK_SETBACK);
+    add_days_until(at, previous.saturating_sub(MAX_CLOCK_SETBACK))
+}
+
+fn add_days_until(at: Duration, earliest_allowed: Duration) -> Duration {
     if at >= earliest_allowed {
         return at;
     }

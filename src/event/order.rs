@@ -15,6 +15,7 @@ use crate::types::NodeId;
 pub use super::cause::{Cause, CauseRef, needs, shows};
 
 // On which day a line was printed, given that it shows only the time of day.
+pub(crate) use super::days::time_of_line;
 pub use super::days::{DAY, span, start_days, time_after};
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
@@ -164,6 +165,18 @@ mod tests {
             sort(&mut lines, |event| Some(event));
             assert_eq!(lines, sorted);
         }
+    }
+
+    #[test]
+    fn start_on_the_next_evening_follows_all_lines_of_the_first() {
+        let events = parse(
+            "21:00:00.000 node_2 t1  FOLLOWER  FAULT      pause 1 s
+             21:00:09.000 node_1 t1  FOLLOWER  FAULT      pause 1 s
+             20:00:00.000 node_2 t1  FOLLOWER  START      node_2 of 3, election timeout 6-10 s, empty log",
+        );
+        let mut lines = events.clone();
+        sort(&mut lines, |event| Some(event));
+        assert_eq!(lines, events);
     }
 
     #[test]

@@ -75,7 +75,7 @@ fn monotonic_times(lines: &[&Event]) -> Vec<Duration> {
 
     for event in lines {
         // Add whole days, so that 23:59 is followed by 24:01 instead of 00:01.
-        let clock_time = days::time_after(event.at, previous_clock_time);
+        let clock_time = days::time_of_line(event, previous_clock_time);
         if clock_time < previous_clock_time {
             total_setback += previous_clock_time - clock_time;
         }

@@ -9,6 +9,7 @@
   const DAY = 86400000;
   // As in src/event/days.rs: if a node's clock steps back by more than this, it is the next day.
   const MAX_CLOCK_SETBACK = 2 * 3600000;
+  const MAX_SETBACK_AT_START = 5000;
   // If more lines than this come in a second, the ladder folds those that are not about elections or faults.
   const COLLAPSE_RATE = 100;
   // The line of a cause may come after its effect. For this many of the web server's last lines the page still looks
@@ -133,7 +134,8 @@
         const last = this.lines[this.lines.length - 1];
         // A line has no date. Choose the day that puts it nearest to the last line.
         if (last) line.at += Math.round((last.at - line.at) / DAY) * DAY;
-        if (line.at < this.lastTimes[line.node] - MAX_CLOCK_SETBACK) line.at += DAY;
+        const maxSetback = line.kind === 'start' ? MAX_SETBACK_AT_START : MAX_CLOCK_SETBACK;
+        if (line.at < this.lastTimes[line.node] - maxSetback) line.at += DAY;
         this.lastTimes[line.node] = line.at;
         changed = Math.min(changed, this.insert(line));
         this.causes.add(line);

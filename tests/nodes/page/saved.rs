@@ -84,7 +84,7 @@ fn page_reports_multiple_runs_and_disabled_javascript() {
 /// The times are UTC, so a night may or may not include midnight.
 #[test]
 #[ignore = "needs chromedriver"]
-fn time_continues_after_a_night_in_sleep_mode() {
+fn time_continues_after_a_night_in_sleep_mode_or_stopped() {
     let (browser, dir) = (Browser::start(), TempDir::new());
     let log = dir.path().join("run.log");
     let heartbeats = |hour: u32| {
@@ -92,13 +92,14 @@ fn time_continues_after_a_night_in_sleep_mode() {
             format!("{hour:02}:00:00.000 node_{node} t1  FOLLOWER  HEARTBEAT  received from leader node_1\n")
         })
     };
-    fs::write(&log, [1, 17, 9, 8].map(heartbeats).concat().concat()).unwrap();
+    let restart = "07:00:00.000 node_2 t1  FOLLOWER  START      node_2 of 3, election timeout 6-10 s, empty log\n";
+    fs::write(&log, [1, 17, 9, 8].map(heartbeats).concat().concat() + restart).unwrap();
     let (_replay, url) = serve_replay(&log);
     browser.open(&url);
-    browser.wait_until("Page.run.tape.lines.length === 8");
+    browser.wait_until("Page.run.tape.lines.length === 9");
     assert_eq!(
         browser.eval("Page.run.tape.lines.filter(l => l.node === 2).map(l => l.at / 3600000).join()"),
-        "1,17,33,32"
+        "1,17,33,32,55"
     );
 }
 

@@ -50,7 +50,7 @@ pub fn concat_processes(processes: Vec<Process>, run: usize, lines: &mut Vec<Log
             let ProcessLine { place, mut event, is_sure, after_hole } = line;
 
             // Add whole days, so that the timestamps keep increasing past midnight.
-            let at = order::time_after(event.at, previous_time);
+            let at = order::time_of_line(&event, previous_time);
             Arc::make_mut(&mut event).at = at;
             previous_time = at;
 
@@ -138,8 +138,8 @@ fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
     let mut previous_end = Duration::ZERO;
     for group in sorted_by_term.chunk_by_mut(have_same_terms) {
         group.sort_by_key(|&index| {
-            let (start, _) = time_span(index);
-            order::time_after(start, previous_end)
+            let first_line = processes[index].output.lines.first();
+            first_line.map(|line| order::time_of_line(&line.event, previous_end))
         });
 
         let (_, end) = time_span(group[group.len() - 1]);
