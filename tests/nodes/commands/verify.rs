@@ -151,6 +151,24 @@ fn passing_report_mentions_skipped_checks() {
     assert_report(&add_marks(first_term), 0, &["PASS: no violation found; checked 13 of 14 properties\n"]);
 }
 
+#[test]
+fn overwritten_entry_is_no_typical_run() {
+    let start = "12:00:07.000 node_1 t1  LEADER    STATE      candidate -> leader: 2 of 3 votes
+12:00:08.000 node_1 t1  LEADER    APPEND     2@1 \"früh\" from client
+";
+    for (later_lines, expected) in [
+        (&["COMMIT     2@2 no-op"][..], "not seen  typical run: a leader was elected"),
+        (&["COMMIT     1@1..2@2 2 entries no-op … no-op sum=1f3c09aa"], "not seen  typical run: a leader was elected"),
+        (&["COMMIT     2@1..3@2 2 entries \"früh\" … no-op sum=1f3c09aa"], "seen      typical run"),
+        (&["APPEND     3@2 \"spät\" from client", "COMMIT     3@2 \"spät\""], "seen      typical run"),
+    ] {
+        let end =
+            String::from_iter(later_lines.iter().map(|line| format!("12:00:16.000 node_2 t2  LEADER    {line}\n")));
+        let (_, report, _) = run_verify(&["-"], &format!("{start}{end}"));
+        assert!(report.contains(expected), "{end}{report}");
+    }
+}
+
 /// Ctrl-C followed by `docker compose up` restarts all nodes. That must not count as a dead leader or follower.
 #[test]
 fn cluster_restart_is_not_reported_as_single_node_failure() {

@@ -8,7 +8,7 @@ use raft_lab::text::join_with_and;
 use raft_lab::types::{Index, NodeId};
 use raft_lab::verify::logs::{LogLine, Logs};
 
-use super::evidence::{Observation, commit_index, is_election_win, not_seen};
+use super::evidence::{Observation, commit_index, committed_entries, is_election_win, not_seen};
 
 /// Looks for an election, followed by the append and commit of a client's entry.
 pub fn find_typical_run(lines: &[LogLine]) -> Observation {
@@ -24,20 +24,27 @@ pub fn find_typical_run(lines: &[LogLine]) -> Observation {
     Observation::Seen { description, positions: vec![election, commit] }
 }
 
-/// Takes the first entry that a client appends from position `start` on, and returns the position of its commit.
+/// Returns the position of the first line, from `start` on, that proves the commit of a client's entry.
+///
+/// The commit index alone proves nothing, because a later leader may have overwritten the entry. The line must name the
+/// entry itself, or a later one of the same term (Log Matching, §5.3).
 fn find_commit_of_client_entry(lines: &[LogLine], start: usize) -> Option<usize> {
-    for position in start..lines.len() {
-        if let EventKind::Append { span: entries, source: Source::Client } = &lines[position].event.fact {
-            return find_commit(lines, position, entries.first.index);
+    let mut first_client_index_by_term = BTreeMap::new();
+
+    for (position, line) in lines.iter().enumerate().skip(start) {
+        if let EventKind::Append { span, source: Source::Client } = &line.event.fact {
+            first_client_index_by_term.entry(span.first.term).or_insert(span.first.index);
+        }
+
+        for committed in committed_entries(line) {
+            if let Some(&client_index) = first_client_index_by_term.get(&committed.term)
+                && client_index <= committed.index
+            {
+                return Some(position);
+            }
         }
     }
     None
-}
-
-/// Returns the first position, from `start` on, at which a node's commit index has reached `entry_index`.
-fn find_commit(lines: &[LogLine], start: usize, entry_index: Index) -> Option<usize> {
-    let commits_entry = |line: &LogLine| commit_index(line).is_some_and(|committed| committed >= entry_index);
-    (start..lines.len()).find(|&position| commits_entry(&lines[position]))
 }
 
 /// The last commit index that a node has logged.

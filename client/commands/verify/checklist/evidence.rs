@@ -1,8 +1,8 @@
-//! What the searches for the checklist's items share: their result type, and two facts that they read from a log line.
+//! What the searches for the checklist's items share: their result type, and the facts that they read from a log line.
 //! An item is a situation that a run may show, such as a split vote.
 
 use raft_lab::event::EventKind;
-use raft_lab::types::{Index, Role};
+use raft_lab::types::{EntryId, Index, Role};
 use raft_lab::verify::logs::LogLine;
 
 /// The result for one item of the checklist.
@@ -23,13 +23,18 @@ pub fn is_election_win(line: &LogLine) -> bool {
     line.event.role == Role::Leader && matches!(line.event.fact, EventKind::State { .. })
 }
 
-/// Returns the node's commit index, if the line shows it. A snapshot contains only committed entries, so a line about
-/// installing a snapshot, or about starting with one, shows it too.
+/// Returns the node's commit index, if the line shows it.
 pub fn commit_index(line: &LogLine) -> Option<Index> {
+    committed_entries(line).last().map(|entry| entry.index)
+}
+
+/// Returns the committed entries that the line names, in order. A snapshot contains only committed entries, so a line
+/// about installing a snapshot, or about starting with one, names one too.
+pub fn committed_entries(line: &LogLine) -> Vec<EntryId> {
     match &line.event.fact {
-        EventKind::Commit { span } => Some(span.last.index),
-        EventKind::Installed { last, .. } => Some(last.index),
-        EventKind::Start { snapshot, .. } => Some(snapshot.index),
-        _ => None,
+        EventKind::Commit { span } => vec![span.first, span.last],
+        EventKind::Installed { last, .. } => vec![*last],
+        EventKind::Start { snapshot, .. } => vec![*snapshot],
+        _ => Vec::new(),
     }
 }
