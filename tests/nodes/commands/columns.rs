@@ -156,7 +156,7 @@ fn raw_warns_about_altered_lines_and_names_powershell_only_for_garbled_text() {
 12:00:02.000 node_2 t1  FOLLOWER  APPEND     2@1 "Grüße" from leader node_1
 "#,
     );
-    assert_eq!(save_raw(&run), (run.clone(), String::new()));
+    assert_eq!(save_raw(&run), (run.clone(), "warning: there is no log output from node_1, node_3\n".to_string()));
     for (text, is_garbled) in
         [("Gr????e", true), ("Gr├╝├ƒe", true), ("GrÃ¼ÃŸe", true), ("Größe", false), ("Привет?", false), ("AÇÃO", false)]
     {
@@ -167,6 +167,20 @@ fn raw_warns_about_altered_lines_and_names_powershell_only_for_garbled_text() {
         assert!(warning.contains("run.log:3; "), "{warning}");
         assert_eq!(warning.contains("PowerShell"), is_garbled, "{text}: {warning}");
     }
+}
+
+#[test]
+fn raw_warns_if_compose_has_left_out_two_of_five_nodes() {
+    let start = |node| {
+        format!(
+            "12:00:00.000 node_{node} t0  FOLLOWER  START      node_{node} of 5, election timeout 6-10 s, new disk\n"
+        )
+    };
+    let run = add_marks(&[1, 2, 3].map(start).concat());
+
+    let (saved, warning) = save_raw(&run);
+    assert_eq!(saved, run);
+    assert!(warning.contains("no log output from node_4, node_5\n") && warning.contains("--profile five"), "{warning}");
 }
 
 #[test]
