@@ -79,6 +79,7 @@ fn read_and_respond(
 }
 
 /// Returns the node's status, once the node has applied the server's recent write or the wait for that has ended.
+/// It does not wait for a node that knows no leader, because such a node is probably cut off.
 fn status_after_recent_write(gateway: &Gateway, reader: &mut PageReader) -> Result<NodeStatus, Failure> {
     let Some(write) = gateway.recent_write.get() else { return reader.request_status() };
 
@@ -86,7 +87,7 @@ fn status_after_recent_write(gateway: &Gateway, reader: &mut PageReader) -> Resu
     loop {
         let status = reader.request_status()?;
         let time_left = write.wait_until.saturating_duration_since(Instant::now());
-        if status.applied >= write.index || time_left.is_zero() {
+        if status.applied >= write.index || status.leader.is_none() || time_left.is_zero() {
             return Ok(status);
         }
 

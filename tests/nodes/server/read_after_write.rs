@@ -1,6 +1,7 @@
 //! Tests a local read that directly follows a write through the same web server.
 
 use super::*;
+use crate::common::client_harness::mock_leader;
 
 /// How long after its acknowledgement a write may delay a read.
 const MAX_WAIT: Duration = Duration::from_millis(200);
@@ -31,4 +32,22 @@ fn local_read_is_stale_only_after_waiting_for_recent_write() {
             assert!(!is_fresh || !fault.starts_with("cut"), "{read_path} must be stale: {}", read.body);
         }
     }
+}
+
+/// While a read waits, the server asks for the node's status about 15 times.
+#[test]
+fn local_read_does_not_wait_for_node_without_leader() {
+    const ROUNDS: usize = 10;
+    let leader = mock_leader();
+    let status = FOLLOWER_STATUS.replace("leader=node_1", "leader=none").replace("applied=5", "applied=1");
+    let cut_off = MockNode::with_status(&status, |_| reply_line("no-key \"a\" applied=1 heard=9.000"));
+    let web = WebServer::start_for_cluster(&format!("{},{}", leader.address, cut_off.address), 2, &[]);
+
+    for _ in 0..ROUNDS {
+        web.post(1, "/admin/append", r#"{"text":"ü"}"#).expect_status(200);
+        web.get(2, "/keys/a").expect_status(404);
+    }
+
+    let count = cut_off.requests().iter().filter(|line| *line == "status").count();
+    assert!(count < 5 * ROUNDS, "the node was asked {count} times");
 }
