@@ -95,10 +95,13 @@ impl<S: ByteSource> RequestReader<S> {
     /// Waits for the first byte of a request.
     pub(super) fn wait_for_request(&mut self) -> Result<(), ReadError> {
         let mut limit = WaitLimit::new(IDLE_TIMEOUT);
-        loop {
+        // `limit` counts only the time spent waiting, so it would not end a fast stream of empty lines.
+        let mut skipped_bytes = 0;
+        while skipped_bytes <= MAX_HEAD {
             if self.buffered.starts_with(CRLF) {
                 // Ignore empty lines before a request (RFC 9112 §2.2).
                 self.buffered.drain(..CRLF.len());
+                skipped_bytes += CRLF.len();
             } else if needs_more_for_crlf(&self.buffered) {
                 // The buffer is empty, or has only a CR. An idle connection is closed without a response, so the
                 // message for a timeout is never sent.
@@ -108,6 +111,7 @@ impl<S: ByteSource> RequestReader<S> {
                 return Ok(());
             }
         }
+        Err(ReadError::Closed)
     }
 
     /// Waits for the next request, and reads its head.

@@ -79,6 +79,15 @@ fn parsing_is_independent_of_read_size() {
 }
 
 #[test]
+fn too_many_empty_lines_close_the_connection() {
+    for (line_count, request_count) in [(MAX_HEAD / 2, 1), (MAX_HEAD / 2 + 1, 0)] {
+        let text = "\r\n".repeat(line_count) + "GET / HTTP/1.1\r\nHost: h\r\n\r\n";
+        let (requests, error) = read_all(text.as_bytes(), 1000);
+        assert_eq!((requests.len(), error), (request_count, None));
+    }
+}
+
+#[test]
 fn a_chunked_body_is_reassembled() {
     let head = "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: Chunked\r\n\r\n";
     let bytes = format!("{head}3\r\nabc\r\nA;x=\"y\"\r\n0123456789\r\n0\r\nTrailer: t\r\n\r\n{head}0\r\n\r\n");
