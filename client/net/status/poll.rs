@@ -21,6 +21,8 @@ use crate::terminal::output::{Failure, print_stderr};
 
 /// A poll waits this much longer than the timeout of its threads, so that their errors are received.
 const THREAD_GRACE_PERIOD: Duration = Duration::from_millis(200);
+/// How long the search for one node waits for its listed address, before it also asks the other addresses.
+const LISTED_ADDRESS_WAIT: Duration = Duration::from_millis(300);
 /// A failure before 90% of the timeout is a real error, such as a refused connection. A later one counts as a timeout.
 const EARLY_FAILURE_FRACTION: f32 = 0.9;
 /// Once any node has replied, retries must fit into a tenth of `--timeout`, counted from the first attempt.
@@ -188,8 +190,9 @@ pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEa
         && let Some(address) = cluster.address(wanted_id)
     {
         let mut polled = start_polling(wanted_id, address, timeout, &sender);
-        // Leave half of the time for the other addresses.
-        if let Ok(ThreadResult { result, .. }) = receiver.recv_timeout(timeout / 2) {
+        // Leave at least half of the time for the other addresses.
+        let first_wait = LISTED_ADDRESS_WAIT.min(timeout / 2);
+        if let Ok(ThreadResult { result, .. }) = receiver.recv_timeout(first_wait) {
             polled.record(result, started_at.elapsed(), timeout);
         }
         if stop_early.is_triggered_by(&polled) {

@@ -1,5 +1,7 @@
 //! Tests which connections the web server opens for a request, and what it reports if it cannot open one.
 
+use raft_lab::session::endpoints::PROBE_TIMEOUT;
+
 use super::*;
 use crate::common::client_harness::{Reply, SESSION_REPLY};
 
@@ -29,12 +31,20 @@ fn request_for_one_node_does_not_ask_the_others() {
 }
 
 #[test]
-fn node_is_found_if_its_listed_address_is_silent() {
+fn node_is_found_soon_if_its_listed_address_is_silent() {
     let frozen = MockNode::new(|_| Reply::Hang);
     let follower = mock_follower();
     let web = WebServer::start_for_cluster(&format!("{},{}", follower.address, frozen.address), 2, &[]);
 
     assert!(web.get(2, "/admin/status").expect_status(200).body.contains(r#""self":"node_2:"#));
+
+    // The frozen node has 3 s to answer. A busy machine can delay any request, so one fast request is enough.
+    let measure_request = || {
+        let started_at = Instant::now();
+        web.get(2, "/admin/status");
+        started_at.elapsed()
+    };
+    wait_until("a request does not wait for the frozen node", measure_request, |time| *time < PROBE_TIMEOUT / 3);
 }
 
 /// The node's address is numeric. Without a file descriptor, the error of a name lookup depends on the name service.
