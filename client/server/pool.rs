@@ -82,6 +82,11 @@ impl WriterPool {
                 self.put(writer);
                 Ok(entry_id)
             }
+            Err(failure @ Failure::Refused(_)) => {
+                // The cluster has answered, so nothing is pending.
+                self.put(writer);
+                Err(WriteError { failure, may_be_committed: false })
+            }
             Err(failure) => {
                 // Do not return the writer to the pool. Its next write would have to wait for the outcome of this one.
                 Err(WriteError { failure, may_be_committed: writer.may_be_committed() })

@@ -3,7 +3,7 @@
 use raft_lab::session::endpoints::PROBE_TIMEOUT;
 
 use super::*;
-use crate::common::client_harness::{Reply, SESSION_REPLY};
+use crate::common::client_harness::{LEADER_STATUS, Reply, SESSION_REPLY};
 
 fn mock_follower() -> MockNode {
     MockNode::with_status(FOLLOWER_STATUS, |line| match line {
@@ -45,6 +45,26 @@ fn node_is_found_soon_if_its_listed_address_is_silent() {
         started_at.elapsed()
     };
     wait_until("a request does not wait for the frozen node", measure_request, |time| *time < PROBE_TIMEOUT / 3);
+}
+
+#[test]
+fn refused_write_keeps_its_connection() {
+    const ROUNDS: usize = 30;
+    let leader = MockNode::with_status(LEADER_STATUS, |line| match line {
+        "session" => Reply::Text(SESSION_REPLY.to_string()),
+        _ if line.contains("zu groß") => reply_line("error full \"a\" would have 65537 strings"),
+        _ => reply_line("ok 8@3"),
+    });
+    let frozen = MockNode::new(|_| Reply::Hang);
+    let web = WebServer::start_for_cluster(&format!("{},{}", leader.address, frozen.address), 2, &[]);
+
+    for _ in 0..ROUNDS {
+        web.post(1, "/keys/a", r#"{"type":"APPEND","value":"zu groß"}"#).expect_status(507);
+    }
+    web.post(1, "/keys/a", r#"{"type":"PUT","value":[]}"#).expect_status(204);
+
+    let count = frozen.requests().iter().filter(|line| *line == "status").count();
+    assert!(count < ROUNDS / 2, "the frozen node was asked {count} times");
 }
 
 /// The node's address is numeric. Without a file descriptor, the error of a name lookup depends on the name service.
