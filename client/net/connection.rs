@@ -30,6 +30,8 @@ const OTHER_SERVICE: &str = "another service answers";
 const LOCAL_ERROR: &str = "this program has run out of resources";
 /// The error codes for too many open files: `WSAEMFILE`, or `ENFILE` and `EMFILE`. They have no `ErrorKind`.
 const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[10024] } else { &[23, 24] };
+/// The error code with which Windows reports that no local port is free.
+const WSAENOBUFS: i32 = 10055;
 
 pub struct Connection {
     /// Owns the socket, and splits the received bytes into lines.
@@ -206,7 +208,7 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
 
         match TcpStream::connect_timeout(address, timeout.max(MIN_TIMEOUT)) {
             Ok(socket) => return Ok(socket),
-            Err(error) => errors.push(classify_error(&error)),
+            Err(error) => errors.push(classify_connect_error(&error, address)),
         }
     }
 
@@ -268,6 +270,17 @@ fn is_out_of_resources(error: &io::Error) -> bool {
     has_too_many_files || error.kind() == io::ErrorKind::OutOfMemory
 }
 
+fn classify_connect_error(error: &io::Error, address: &SocketAddr) -> NoAnswer {
+    let lacks_local_port = if cfg!(windows) {
+        error.raw_os_error() == Some(WSAENOBUFS)
+    } else {
+        // A machine without IPv6 reports the same error for an IPv6 address.
+        error.kind() == io::ErrorKind::AddrNotAvailable && address.is_ipv4()
+    };
+
+    if lacks_local_port { local_error(&format!("no free local port: {error}")) } else { classify_error(error) }
+}
+
 fn classify_error(error: &io::Error) -> NoAnswer {
     if is_timeout(error) {
         return NoAnswerKind::Silent.into();
@@ -302,5 +315,16 @@ mod tests {
         let ipv6 = SocketAddr::from((Ipv4Addr::LOCALHOST.to_ipv6_mapped(), ipv4.port()));
         let socket = connect(vec![ipv6, ipv4], Instant::now() + Duration::from_secs(30)).unwrap();
         assert_eq!(socket.peer_addr().unwrap(), ipv4);
+    }
+
+    #[test]
+    fn lack_of_local_ports_is_a_local_error() {
+        let is_local =
+            |error, address: &str| is_local_error(&classify_connect_error(&error, &address.parse().unwrap()));
+        let not_available = || io::Error::from(io::ErrorKind::AddrNotAvailable);
+        let no_port = if cfg!(windows) { io::Error::from_raw_os_error(WSAENOBUFS) } else { not_available() };
+
+        assert!(is_local(no_port, "127.0.0.1:1234"));
+        assert!(!is_local(not_available(), "[::1]:1234"));
     }
 }
