@@ -292,7 +292,7 @@ fn impossible_states_are_rejected() {
         ("evicted=0", "evicted=1", "evicted beyond 1024, but there are 1"),
         ("disk node_1", "disk node_3", "line 4 of the snapshot: node_3 is out of order"),
         ("strings=3", "strings=9007199254740991", "line 8"),
-        ("node_3", "node_10", "line 4 of the snapshot: the node expected a name from node_1"),
+        ("node_3", "node_10", "line 4 of the snapshot: expected a name from node_1 to node_9 for the node"),
         ("since=11@4", "since=13@4", "13@4 in a snapshot through 12@4"),
         ("since=11@4", "since=11@5", "11@5 in a snapshot through 12@4"),
         ("since=11@4", "since=12@3", "12@3 in a snapshot through 12@4"),
@@ -313,7 +313,7 @@ fn impossible_states_are_rejected() {
         (" last=2 used=12 2@1 7@3", " last=2 used=12 2@1 12@3", "has the answer 12@3 after 2@1"),
         (" last=2 used=12 2@1 7@3", " last=2 used=13 2@1 7@3", "used last at 13"),
         (" last=2 used=12 2@1 7@3", " last=2 used=6 2@1 7@3", "used last at 6, after 7@3"),
-        (" last=2 used=12 2@1 7@3", " last=2 used=12 2@1 empty=7@3", "an answer expected"),
+        (" last=2 used=12 2@1 7@3", " last=2 used=12 2@1 empty=7@3", "for an answer, found"),
     ];
     for (from, to, expected) in cases {
         assert_eq!(text.matches(from).count(), 1, "{from:?} in\n{text}");

@@ -71,12 +71,16 @@ impl<'a> Tokens<'a> {
         is_trailing_space || self.begins(" ")
     }
 
-    /// Creates an error such as `term= expected a number, found "x"`. `name` is empty if the token has none.
+    /// Creates an error such as `term= expected a number, found "x"` for a field, or `expected a number for the term,
+    /// found "x"` for another token. `name` is empty if the token has none.
     pub fn expected(&self, name: &str, expected: impl Display, found: &str) -> TextError {
         if name.is_empty() {
             return self.wanted(expected, found);
         }
-        self.error(format_args!("{name} expected {expected}, found {}", shorten(found)))
+        if name.ends_with('=') {
+            return self.error(format_args!("{name} expected {expected}, found {}", shorten(found)));
+        }
+        self.wanted(format_args!("{expected} for {name}"), found)
     }
 
     /// Creates an "expected …, found …" error like [`Tokens::expected`], but without a token name.
@@ -93,9 +97,9 @@ impl<'a> Tokens<'a> {
         }
         if found.starts_with('"') {
             // The string is there, but it directly follows the previous token.
-            return self.expected(name, "a space before the string", found);
+            return self.wanted(format_args!("a space before {name}"), found);
         }
-        self.error(format_args!("{name} expected a quoted string, found {} without double quotes", shorten(found)))
+        self.error(format_args!("expected a quoted string for {name}, found {} without double quotes", shorten(found)))
     }
 
     /// Creates an error for an unknown keyword `word`. The message lists the valid `keywords`.
@@ -162,7 +166,7 @@ impl<'a> Tokens<'a> {
     pub fn literal(&mut self, word: &str) -> Result<(), TextError> {
         let found = self.word(word)?;
         if found != word {
-            return Err(self.expected("the line", format_args!("\"{word}\""), found));
+            return Err(self.wanted(format_args!("\"{word}\""), found));
         }
         Ok(())
     }
@@ -314,9 +318,9 @@ mod tests {
         assert_eq!(error_message(tokens.field::<u64>("prev=")), "append-entries: expected prev=, found nothing");
         assert_eq!(error_message(Tokens::new("").word("a command")), "expected a command, found nothing");
         assert_eq!(
-            error_message(Tokens::new("x").string("text")),
-            "text expected a quoted string, found \"x\" without double quotes"
+            error_message(Tokens::new("x").string("the text")),
+            "expected a quoted string for the text, found \"x\" without double quotes"
         );
-        assert_eq!(error_message(Tokens::new("x y").literal("y")), "the line expected \"y\", found \"x\"");
+        assert_eq!(error_message(Tokens::new("x y").literal("y")), "expected \"y\", found \"x\"");
     }
 }
