@@ -365,6 +365,8 @@ mod tests {
     fn keeps_what_tells_students_apart() {
         assert_names(&[
             ("李 <a@uni.example> LINK\n李 <b@uni.example>\nLINK", &["李 <a@uni.example>", "李 <b@uni.example>"]),
+            ("<o'brien@uni.example> LINK", &["o'brien@uni.example"]),
+            ("Jo,LINK,o'b@uni.example\nJo,LINK,'d'b@uni.example'", &["Jo <o'b@uni.example>", "Jo <d'b@uni.example>"]),
             ("李,LINK,a@uni.example\n李,LINK,", &["李 <a@uni.example>", "李"]),
             ("Name,Link,Student ID\n李,LINK,1\n李,LINK,2", &["李 <1>", "李 <2>"]),
             ("李 <a@uni.example> LINK\n李 <A@uni.example> LINK", &["李", "李"]),

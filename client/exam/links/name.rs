@@ -52,7 +52,9 @@ fn is_timestamp(text: &str) -> bool {
 
 /// Returns the first email address that is in angle brackets, or is a cell of its own.
 pub fn find_address(text: &str) -> Option<String> {
-    let mut parts = text.split(|c| c != ' ' && DELIMITERS.contains(&c)).map(extract_name);
+    // An apostrophe may be part of an address, as in `o'brien@uni.example`.
+    let is_boundary = |c| DELIMITERS.contains(&c) && c != ' ' && c != '\'';
+    let mut parts = text.split(is_boundary).map(extract_name);
     parts.find(|part| part.contains('@') && !part.contains([' ', '/']))
 }
 
