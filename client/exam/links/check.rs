@@ -350,6 +350,19 @@ mod tests {
     }
 
     #[test]
+    fn consecutive_links_belong_to_the_name_above() {
+        assert_names(&[
+            ("Zoë\r\nLINK\r\nLINK\r\nLINK\r\n\r\nBob\r\nLINK", &["Zoë", "Zoë", "Zoë", "Bob"]),
+            ("Zoë\r\rLINK\rLINK", &["Zoë", "Zoë"]),
+            ("> Zoë\n> LINK\n>\n> LINK\n> LINK", &["Zoë", "", ""]),
+            ("Ann\tLINK\nZoë\nLINK\n\nLINK", &["Ann", "Zoë", ""]),
+            ("Zoë\nLINK\n---\nLINK", &["Zoë", ""]),
+            ("Ann\nLINK\nZoë LINK\nLINK", &["Ann", "Zoë", ""]),
+            ("Zoë\nLINK\n,LINK", &["Zoë", ""]),
+        ]);
+    }
+
+    #[test]
     fn finds_name_in_a_column_after_the_link() {
         assert_names(&[
             ("Timestamp,Link,Comment,Your name\n2027/01/01 10:00,LINK,\"late, sorry\",\"Žák, Jo\"", &["Žák, Jo"]),

@@ -1,5 +1,5 @@
 //! Reads a list of students' names and solution links, which a teacher has copied from emails, a chat or a spreadsheet.
-//! A name is on the same line as its link, or on the line above a link that stands alone:
+//! A name is on the same line as its link, or on the line above links that stand alone:
 //!
 //! ```text
 //! Name,Link
@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft_lab::play::Story;
 use raft_lab::text::shorten;
 
+use super::lines::{JoinedLine, Line, join_lines};
 use super::mail;
 use super::name::{abbreviate_name, choose_name, extract_name, find_address};
 use super::scan::{decode_story, is_fragment_char, next_link};
@@ -34,25 +35,32 @@ struct ParsedLine {
     name: String,
     /// The student's email address or number.
     id: Option<String>,
-    fragments: Vec<String>,
+    links: Vec<Link>,
     /// True if the line is a row of a table with several cells.
     is_row: bool,
+    follows_empty_line: bool,
 }
 
-/// Returns one submission for each link, and one for each name without a link. If it skips a table's header, it
-/// prints a note to standard error.
+struct Link {
+    fragment: String,
+    line_number: usize,
+}
+
+/// Returns one submission for each link, and one for each name without a link. Reports a skipped header, and
+/// each link without a name, on standard error.
 pub fn find_submissions(text: &str) -> Vec<Submission> {
-    let lines = join_wrapped_stories(&mail::restore_lines(&mark_empty_cells(text)));
+    let lines = mail::restore_lines(&mark_empty_cells(text));
+    let lines = join_lines(lines, join_wrapped_story);
     // Lines that are wrapped with a final `=` suggest that a mail program has encoded the text, including the names.
     let is_mail_encoded = mail::has_soft_breaks(text);
 
     let mut student_lines = &lines[..];
     let mut columns = Columns::default();
     if let Some(index) = find_header(&lines) {
-        let quoted_header = shorten(&lines[index]);
+        let quoted_header = shorten(&lines[index].text);
         print_stderr(format_args!("client: skipping the header {quoted_header}, and any lines above it\n"));
         student_lines = &lines[index + 1..];
-        columns = Columns::from_header(&lines[index]);
+        columns = Columns::from_header(&lines[index].text);
     }
 
     let parsed_lines = student_lines.iter().map(|line| parse_line(line, &columns, is_mail_encoded));
@@ -60,26 +68,39 @@ pub fn find_submissions(text: &str) -> Vec<Submission> {
     distinguish_equal_names(&mut students);
 
     let mut submissions = Vec::new();
-    for ParsedLine { name, fragments, .. } in students {
-        if fragments.is_empty() && !name.is_empty() {
+    for ParsedLine { name, links, .. } in students {
+        if links.is_empty() && !name.is_empty() {
             submissions.push(Submission { name: name.clone(), fragment: None });
         }
-        for fragment in fragments {
+        for Link { fragment, line_number } in links {
+            if name.is_empty() {
+                print_stderr(format_args!("warning: a link on line {line_number} has no name\n"));
+            }
             submissions.push(Submission { name: name.clone(), fragment: Some(fragment) });
         }
     }
     submissions
 }
 
-/// Moves the links of a line that has nothing else to the line above, if that has no link. A row of a table never
-/// belongs to the student above, even if its name is missing.
+/// Moves the links of a *bare* line, which has nothing else, to the line above, if that has no link. The bare lines that
+/// follow without a gap go there too. A row of a table never belongs to the student above, even if its name is missing.
 fn attach_bare_links(lines: impl Iterator<Item = ParsedLine>) -> Vec<ParsedLine> {
     let mut students: Vec<ParsedLine> = Vec::new();
+    let mut has_just_moved_links = false;
+
     for line in lines {
         let is_bare = line.name.is_empty() && !line.is_row;
+        let continues_links = has_just_moved_links && !line.follows_empty_line;
+
         match students.last_mut() {
-            Some(above) if is_bare && above.fragments.is_empty() => above.fragments = line.fragments,
-            _ => students.push(line),
+            Some(above) if is_bare && (above.links.is_empty() || continues_links) => {
+                has_just_moved_links = !line.links.is_empty();
+                above.links.extend(line.links);
+            }
+            _ => {
+                has_just_moved_links = false;
+                students.push(line);
+            }
         }
     }
     students
@@ -103,12 +124,12 @@ fn distinguish_equal_names(students: &mut [ParsedLine]) {
 }
 
 /// Splits a line into its links and the texts around them, and finds the student in these texts.
-fn parse_line(line: &str, columns: &Columns, is_mail_encoded: bool) -> ParsedLine {
+fn parse_line(line: &Line, columns: &Columns, is_mail_encoded: bool) -> ParsedLine {
     let decode = |text: &str| mail::decode_name(text, is_mail_encoded);
 
     let mut fragments = Vec::new();
     let mut other_texts = Vec::new();
-    let mut rest = line;
+    let mut rest = line.text.as_str();
     while let Some(link) = next_link(rest) {
         other_texts.push(decode(link.before));
         fragments.push(link.fragment);
@@ -116,7 +137,7 @@ fn parse_line(line: &str, columns: &Columns, is_mail_encoded: bool) -> ParsedLin
     }
     other_texts.push(decode(rest));
 
-    let cells = |column| columns.cells_of(line, column, decode);
+    let cells = |column| columns.cells_of(&line.text, column, decode);
     let address = other_texts.iter().find_map(|text| find_address(text));
     let id = address.or_else(|| cells(Column::Id).into_iter().next());
     let mut name = choose_name(&other_texts, &cells(Column::Name));
@@ -124,12 +145,14 @@ fn parse_line(line: &str, columns: &Columns, is_mail_encoded: bool) -> ParsedLin
         name = id.clone().unwrap_or_default();
     }
 
+    let to_link = |fragment| Link { fragment, line_number: line.number };
     ParsedLine {
         name: abbreviate_name(name),
         id: id.map(abbreviate_name),
-        fragments: without_repetitions(&fragments),
+        links: without_repetitions(&fragments).into_iter().map(to_link).collect(),
         // A comma between two links does not make a row.
         is_row: is_part_of_row(&other_texts[0]) || is_part_of_row(rest),
+        follows_empty_line: line.follows_empty_line,
     }
 }
 
@@ -157,18 +180,12 @@ fn is_prefix_of_longer(fragment: &str, sorted: &[String]) -> bool {
     sorted.get(next_index).is_some_and(|next| next.starts_with(fragment))
 }
 
-/// Joins the lines of each link that a mail program has wrapped without marking the line break. [`mail::restore_lines`]
+/// Joins the lines of a link that a mail program has wrapped without marking the line break. [`mail::restore_lines`]
 /// cannot do this, because the end of such a link is found only by decoding its story.
-fn join_wrapped_stories(lines: &[String]) -> Vec<String> {
-    let mut joined = Vec::new();
-    let mut rest = lines;
-    while !rest.is_empty() {
-        let candidates = &rest[..rest.len().min(mail::MAX_WRAPPED_LINES)];
-        let line_count = count_lines_to_join(candidates);
-        joined.push(rest[..line_count].concat());
-        rest = &rest[line_count..];
-    }
-    joined
+fn join_wrapped_story(lines: &[&str]) -> JoinedLine {
+    let candidates = &lines[..lines.len().min(mail::MAX_WRAPPED_LINES)];
+    let line_count = count_lines_to_join(candidates);
+    JoinedLine { text: lines[..line_count].concat(), line_count }
 }
 
 /// Returns the number of lines that the link in `lines[0]` spans, or 1 if that line does not end with a wrapped story.
@@ -181,12 +198,12 @@ fn join_wrapped_stories(lines: &[String]) -> Vec<String> {
 /// Bob
 /// http://127.0.0.1:8080/#story.…
 /// ```
-fn count_lines_to_join(lines: &[String]) -> usize {
-    if trailing_story_fragment(&lines[0]).is_none() {
+fn count_lines_to_join(lines: &[&str]) -> usize {
+    if trailing_story_fragment(lines[0]).is_none() {
         return 1;
     }
 
-    let continuations = lines.windows(2).take_while(|pair| may_continue_story(&pair[0], &pair[1]));
+    let continuations = lines.windows(2).take_while(|pair| may_continue_story(pair[0], pair[1]));
     let with_last_line = 1 + continuations.count();
     if with_last_line == 1 {
         return 1;

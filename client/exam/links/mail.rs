@@ -13,6 +13,7 @@
 //!
 //! Nothing in the list says which program has written it, so the functions here guess from the shape of the lines.
 
+use super::lines::{JoinedLine, Line, join_lines, non_empty_lines};
 use super::redirect::{redirect_target, unwrap_redirects};
 use crate::stories::link::decode_escaped_bytes;
 use crate::terminal::width::display_width;
@@ -23,27 +24,14 @@ pub const MAX_WRAPPED_LINES: usize = 2000;
 pub const MIN_WRAP_WIDTH: usize = 60;
 const MAX_WRAP_WIDTH: usize = 80;
 
-/// A line that has been put together from one or more lines of the input.
-struct JoinedLine {
-    text: String,
-    line_count: usize,
-}
-
 /// Returns the non-empty lines of the text. Wrapped lines are joined, and each redirect is replaced by the original
 /// link.
-pub fn restore_lines(text: &str) -> Vec<String> {
-    // Strip the indentation, and the `>` characters that quote a line in a reply.
-    let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches(['>', ' ', '\t']).trim_end());
-    let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
-
-    let mut restored = Vec::new();
-    let mut rest = &lines[..];
-    while !rest.is_empty() {
-        let line = join_first_line(rest);
-        restored.push(unwrap_redirects(&line.text));
-        rest = &rest[line.line_count..];
+pub fn restore_lines(text: &str) -> Vec<Line> {
+    let mut lines = join_lines(non_empty_lines(text), join_first_line);
+    for line in &mut lines {
+        line.text = unwrap_redirects(&line.text);
     }
-    restored
+    lines
 }
 
 /// Joins `lines[0]` with the lines that continue it, if there are any.
@@ -258,6 +246,10 @@ mod tests {
     use crate::exam::links::redirect::decode_proofpoint_v3;
     use crate::exam::links::test_filters::{outlook_redirect, redirect_variants};
 
+    fn restored_texts(text: &str) -> Vec<String> {
+        restore_lines(text).into_iter().map(|line| line.text).collect()
+    }
+
     fn wrap(line: &str, wrap_width: usize, line_suffix: &str) -> String {
         let parts: Vec<&str> = line.as_bytes().chunks(wrap_width).map(|part| str::from_utf8(part).unwrap()).collect();
         parts.join(&format!("{line_suffix}\r\n"))
@@ -275,7 +267,7 @@ mod tests {
                 for text in [quoted_printable, wrap(&line, 76, ""), line] {
                     let next_line = format!("s2 {link}");
                     assert_eq!(
-                        restore_lines(&format!("{text}\n{next_line}")),
+                        restored_texts(&format!("{text}\n{next_line}")),
                         [format!("{name} {link}"), next_line],
                         "{text}"
                     );
@@ -297,7 +289,7 @@ mod tests {
             let link = "http://127.0.0.1:8080/#story.lab.3";
             for next_link in [link.to_string(), outlook_redirect(link)] {
                 assert_eq!(
-                    restore_lines(&format!("{first_line}\ns2,{next_link}")),
+                    restored_texts(&format!("{first_line}\ns2,{next_link}")),
                     [first_line.clone(), format!("s2,{link}")]
                 );
             }

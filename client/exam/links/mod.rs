@@ -5,10 +5,11 @@
 //! - `check` scores each solution, and formats the results.
 //! - `list` pairs the names with the links. In a line, `scan` finds a link, `name` the student, and `table` the cells.
 //! - `mail` and `redirect` undo what mail programs and mail filters have done to the links.
-//! - `encoding` reads lines that are not UTF-8.
+//! - `lines` splits and joins the lines, and `encoding` reads those that are not UTF-8.
 
 mod check;
 mod encoding;
+mod lines;
 mod list;
 mod mail;
 mod name;

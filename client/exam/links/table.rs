@@ -1,6 +1,7 @@
 //! Recognises the header and the cells if the list of students' links is a table: CSV, Markdown, or rows that were
 //! copied from a spreadsheet.
 
+use super::lines::{Line, split_lines};
 use super::name::{extract_name, remove_tags};
 use super::scan::next_link;
 
@@ -82,13 +83,17 @@ pub fn is_part_of_row(text: &str) -> bool {
 /// If tabs separate the cells, writes an empty first or last cell as `""`, so that it survives when the line is
 /// trimmed. A list whose tabs are all indentation is not a table.
 pub fn mark_empty_cells(text: &str) -> String {
-    let lines = text.split(['\r', '\n']).filter(|line| !line.trim().is_empty());
-    if !lines.clone().any(|line| line.trim_start_matches(['>', ' ', '\t']).contains('\t')) {
+    if !split_lines(text).any(|line| line.trim_start_matches(['>', ' ', '\t']).contains('\t')) {
         return text.to_string();
     }
 
     let mut marked = String::new();
-    for line in lines {
+    for line in split_lines(text) {
+        if line.trim().is_empty() {
+            marked.push('\n');
+            continue;
+        }
+
         let first_cell = if line.starts_with('\t') { "\"\"" } else { "" };
         let last_cell = if line.ends_with('\t') { "\"\"" } else { "" };
         marked.push_str(&format!("{first_cell}{line}{last_cell}\n"));
@@ -98,8 +103,8 @@ pub fn mark_empty_cells(text: &str) -> String {
 
 /// Returns the index of the table's header line. The header must come before all links, have several cells, and contain
 /// a common column heading. Together, these conditions make it unlikely that a student's row is taken for a header.
-pub fn find_header(lines: &[String]) -> Option<usize> {
-    lines.iter().take_while(|line| next_link(line).is_none()).position(|line| looks_like_header(line))
+pub fn find_header(lines: &[Line]) -> Option<usize> {
+    lines.iter().take_while(|line| next_link(&line.text).is_none()).position(|line| looks_like_header(&line.text))
 }
 
 fn looks_like_header(line: &str) -> bool {

@@ -33,3 +33,10 @@ fn workbook_is_rejected() {
         assert_eq!(utf8(&output.stdout), "");
     }
 }
+
+#[test]
+fn each_link_without_a_name_gets_a_warning() {
+    let output = check_list("#story.a\r\nZoë\r\n#story.b\r\n\r\n#story.c\r\n".as_bytes());
+    let expected = "warning: a link on line 1 has no name\nwarning: a link on line 5 has no name\n";
+    assert_eq!((output.status.code(), utf8(&output.stderr)), (Some(0), expected));
+}
