@@ -363,6 +363,28 @@ mod tests {
     }
 
     #[test]
+    fn quoted_cell_may_contain_line_breaks() {
+        assert_names(&[
+            ("\"Zoë\",\"LINK\r\n\r\nThanks\"\r\n\"Bob\",\"LINK\"", &["Zoë", "Bob"]),
+            ("Zoë;\"\nLINK\nsee \"\"this\"\"\n\";\"late,\nsorry\"\nBob;LINK;", &["Zoë", "Bob"]),
+            ("Zoë\t\"LINK\nThanks\"\t\n\tLINK\t", &["Zoë", ""]),
+            ("Timestamp,\"Your\nremark\",Link,Name\n2027/01/04 10:03,,\"LINK\nThanks\",Zoë", &["Zoë"]),
+        ]);
+    }
+
+    #[test]
+    fn stray_quote_does_not_join_students() {
+        for list in [
+            "Zoë,\"LINK\nBob,LINK\nAnn,LINK",
+            "Zoë,\"LINK\nBob,LINK,\"\"\nAnn,\"LINK\"",
+            "Zoë \"LINK\nBob LINK\nAnn LINK\"",
+            "\"Zoë LINK\nBob LINK\nAnn LINK\"",
+        ] {
+            assert_names(&[(list, &["Zoë", "Bob", "Ann"])]);
+        }
+    }
+
+    #[test]
     fn finds_name_in_a_column_after_the_link() {
         assert_names(&[
             ("Timestamp,Link,Comment,Your name\n2027/01/01 10:00,LINK,\"late, sorry\",\"Žák, Jo\"", &["Žák, Jo"]),

@@ -19,7 +19,7 @@ use super::lines::{JoinedLine, Line, join_lines};
 use super::mail;
 use super::name::{abbreviate_name, choose_name, extract_name, find_address};
 use super::scan::{decode_story, is_fragment_char, next_link};
-use super::table::{Column, Columns, find_header, is_part_of_row, mark_empty_cells};
+use super::table::{Column, Columns, find_header, is_part_of_row, join_row, mark_empty_cells};
 use crate::stories::link::STORY_PREFIX;
 use crate::terminal::output::print_stderr;
 
@@ -51,6 +51,7 @@ struct Link {
 pub fn find_submissions(text: &str) -> Vec<Submission> {
     let lines = mail::restore_lines(&mark_empty_cells(text));
     let lines = join_lines(lines, join_wrapped_story);
+    let lines = join_lines(lines, join_row);
     // Lines that are wrapped with a final `=` suggest that a mail program has encoded the text, including the names.
     let is_mail_encoded = mail::has_soft_breaks(text);
 

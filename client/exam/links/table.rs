@@ -1,7 +1,7 @@
 //! Recognises the header and the cells if the list of students' links is a table: CSV, Markdown, or rows that were
 //! copied from a spreadsheet.
 
-use super::lines::{Line, split_lines};
+use super::lines::{JoinedLine, Line, split_lines};
 use super::name::{extract_name, remove_tags};
 use super::scan::next_link;
 
@@ -73,6 +73,55 @@ fn split_cells(row: &str, separator: char) -> Vec<&str> {
     }
     cells.push(&row[cell_start..]);
     cells
+}
+
+/// Joins the lines of a row whose quoted cells contain line breaks (RFC 4180). Each line break becomes a space.
+///
+/// A stray quote in pasted text must not join the lines of several students. So a pair of quotes counts only if it
+/// encloses a whole cell, and the row has another cell.
+pub fn join_row(lines: &[&str]) -> JoinedLine {
+    let mut position = Position { line_index: 0, rest: lines[0] };
+
+    while let Some((before, content)) = position.rest.split_once('"') {
+        let starts_cell = before.is_empty() || before.ends_with(CELL_SEPARATORS);
+        if !starts_cell {
+            break;
+        }
+
+        let Some(end) = skip_quoted_text(lines, Position { rest: content, ..position }) else { break };
+        let ends_cell = end.rest.is_empty() || end.rest.starts_with(CELL_SEPARATORS);
+        let is_only_cell = before.is_empty() && end.rest.is_empty();
+        if !ends_cell || is_only_cell {
+            break;
+        }
+        position = end;
+    }
+
+    let line_count = position.line_index + 1;
+    JoinedLine { text: lines[..line_count].join(" "), line_count }
+}
+
+struct Position<'a> {
+    line_index: usize,
+    /// The unread part of that line.
+    rest: &'a str,
+}
+
+/// Returns the position after the closing quote, if there is one. A doubled quote is part of the text.
+fn skip_quoted_text<'a>(lines: &[&'a str], start: Position<'a>) -> Option<Position<'a>> {
+    let Position { mut line_index, mut rest } = start;
+    loop {
+        let Some((_, after_quote)) = rest.split_once('"') else {
+            line_index += 1;
+            rest = lines.get(line_index)?;
+            continue;
+        };
+
+        match after_quote.strip_prefix('"') {
+            Some(after_second_quote) => rest = after_second_quote,
+            None => return Some(Position { line_index, rest: after_quote }),
+        }
+    }
 }
 
 /// Returns true if the text separates two cells, or starts a row of an HTML table.
