@@ -6,7 +6,7 @@
 
 use raft_lab::play::{self, Score};
 
-use super::list::{Submission, find_submissions};
+use super::list::Submission;
 use super::scan::decode_story;
 use crate::exam::csv;
 use crate::stories::level::find_level;
@@ -23,9 +23,9 @@ struct ResultRow {
     result: String,
 }
 
-/// Scores all links in `text`, and formats the results as an aligned table or as CSV.
-pub fn format_table(text: &str, as_csv: bool) -> String {
-    let rows: Vec<ResultRow> = find_submissions(text).into_iter().map(check_submission).collect();
+/// Scores the submissions, and formats the results as an aligned table or as CSV.
+pub fn format_table(submissions: Vec<Submission>, as_csv: bool) -> String {
+    let rows: Vec<ResultRow> = submissions.into_iter().map(check_submission).collect();
     if as_csv { format_csv(rows) } else { format_aligned(rows) }
 }
 
@@ -82,6 +82,7 @@ fn format_aligned(rows: Vec<ResultRow>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exam::links::list::parse_list;
     use crate::exam::links::mail;
     use crate::exam::links::test_filters::redirect_variants;
     use crate::stories::level::LEVELS;
@@ -94,6 +95,10 @@ mod tests {
     fn solution_link(moves: &str) -> String {
         let level = LEVELS[0].text;
         format!("http://127.0.0.1:8080/#{}", link::encode_fragment(&format!("{level}{moves}")))
+    }
+
+    fn find_submissions(text: &str) -> Vec<Submission> {
+        parse_list(text).submissions
     }
 
     /// Returns the name and the result for each submission in `text`.
@@ -288,7 +293,7 @@ mod tests {
             assert!(result.starts_with(expected), "{result}");
         }
 
-        let table = format_table(&text, true);
+        let table = format_table(find_submissions(&text), true);
         assert!(table.starts_with("name,level,moves,fewest,result\r\ns1,nobody-wins,,3,"), "{table}");
     }
 
@@ -304,7 +309,7 @@ mod tests {
         assert_eq!(names[4], longest_kept);
 
         for as_csv in [false, true] {
-            assert!(format_table(&text, as_csv).len() < long.len());
+            assert!(format_table(find_submissions(&text), as_csv).len() < long.len());
         }
     }
 

@@ -21,7 +21,13 @@ use super::name::{abbreviate_name, choose_name, extract_name, find_address};
 use super::scan::{decode_story, is_fragment_char, next_link};
 use super::table::{Column, Columns, find_header, is_part_of_row, join_row, mark_empty_cells};
 use crate::stories::link::STORY_PREFIX;
-use crate::terminal::output::print_stderr;
+
+pub struct List {
+    /// One for each link, and one for each name without a link.
+    pub submissions: Vec<Submission>,
+    /// The lines for standard error, about a skipped header and each link without a name.
+    pub warnings: String,
+}
 
 pub struct Submission {
     /// The text next to the link, or on the line above it.
@@ -46,20 +52,19 @@ struct Link {
     line_number: usize,
 }
 
-/// Returns one submission for each link, and one for each name without a link. Reports a skipped header, and
-/// each link without a name, on standard error.
-pub fn find_submissions(text: &str) -> Vec<Submission> {
+pub fn parse_list(text: &str) -> List {
     let lines = mail::restore_lines(&mark_empty_cells(text));
     let lines = join_lines(lines, join_wrapped_story);
     let lines = join_lines(lines, join_row);
     // Lines that are wrapped with a final `=` suggest that a mail program has encoded the text, including the names.
     let is_mail_encoded = mail::has_soft_breaks(text);
 
+    let mut warnings = String::new();
     let mut student_lines = &lines[..];
     let mut columns = Columns::default();
     if let Some(index) = find_header(&lines) {
         let quoted_header = shorten(&lines[index].text);
-        print_stderr(format_args!("client: skipping the header {quoted_header}, and any lines above it\n"));
+        warnings += &format!("client: skipping the header {quoted_header}, and any lines above it\n");
         student_lines = &lines[index + 1..];
         columns = Columns::from_header(&lines[index].text);
     }
@@ -75,16 +80,16 @@ pub fn find_submissions(text: &str) -> Vec<Submission> {
         }
         for Link { fragment, line_number } in links {
             if name.is_empty() {
-                print_stderr(format_args!("warning: a link on line {line_number} has no name\n"));
+                warnings += &format!("warning: a link on line {line_number} has no name\n");
             }
             submissions.push(Submission { name: name.clone(), fragment: Some(fragment) });
         }
     }
-    submissions
+    List { submissions, warnings }
 }
 
-/// Moves the links of a *bare* line, which has nothing else, to the line above, if that has no link. The bare lines that
-/// follow without a gap go there too. A row of a table never belongs to the student above, even if its name is missing.
+/// Moves the links of a *bare* line, which has nothing else, to the line above, if that has no link. The bare lines
+/// that follow directly go there too. A row of a table never belongs to the student above, even if its name is missing.
 fn attach_bare_links(lines: impl Iterator<Item = ParsedLine>) -> Vec<ParsedLine> {
     let mut students: Vec<ParsedLine> = Vec::new();
     let mut has_just_moved_links = false;

@@ -36,7 +36,10 @@ const WORKBOOK_SIGNATURES: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
 /// Grades the links in `file`, and prints the results as a table.
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
     let text = read_list(file)?;
-    let table = check::format_table(&text, as_csv);
+    let list = list::parse_list(&text);
+    print_stderr(&list.warnings);
+
+    let table = check::format_table(list.submissions, as_csv);
     if as_csv { print_raw(&table) } else { print(&table) }
 }
 
