@@ -373,6 +373,7 @@ mod tests {
             ("\"Zoë\",\"LINK\r\n\r\nThanks\"\r\n\"Bob\",\"LINK\"", &["Zoë", "Bob"]),
             ("Zoë;\"\nLINK\nsee \"\"this\"\"\n\";\"late,\nsorry\"\nBob;LINK;", &["Zoë", "Bob"]),
             ("Zoë\t\"LINK\nThanks\"\t\n\tLINK\t", &["Zoë", ""]),
+            ("\"Zoë\nŽák\",LINK", &["Zoë Žák"]),
             ("Timestamp,\"Your\nremark\",Link,Name\n2027/01/04 10:03,,\"LINK\nThanks\",Zoë", &["Zoë"]),
         ]);
     }
@@ -382,6 +383,9 @@ mod tests {
         for list in [
             "Zoë,\"LINK\nBob,LINK\nAnn,LINK",
             "Zoë,\"LINK\nBob,LINK,\"\"\nAnn,\"LINK\"",
+            "Zoë,LINK,\"late\nBob,LINK,\nAnn,LINK,screen of 13\"",
+            "Zoë\tLINK\t\"\nBob\tLINK\t\"\nAnn\tLINK\t\"",
+            "Zoë,\"LINK\nBob,LINK\nAnn,\"\nLINK\"",
             "Zoë \"LINK\nBob LINK\nAnn LINK\"",
             "\"Zoë LINK\nBob LINK\nAnn LINK\"",
         ] {

@@ -78,7 +78,7 @@ fn split_cells(row: &str, separator: char) -> Vec<&str> {
 /// Joins the lines of a row whose quoted cells contain line breaks (RFC 4180). Each line break becomes a space.
 ///
 /// A stray quote in pasted text must not join the lines of several students. So a pair of quotes counts only if it
-/// encloses a whole cell, and the row has another cell.
+/// encloses a whole cell, the row has another cell, and no line between the quotes is a row of its own.
 pub fn join_row(lines: &[&str]) -> JoinedLine {
     let mut position = Position { line_index: 0, rest: lines[0] };
 
@@ -90,8 +90,8 @@ pub fn join_row(lines: &[&str]) -> JoinedLine {
 
         let Some(end) = skip_quoted_text(lines, Position { rest: content, ..position }) else { break };
         let ends_cell = end.rest.is_empty() || end.rest.starts_with(CELL_SEPARATORS);
-        let is_only_cell = before.is_empty() && end.rest.is_empty();
-        if !ends_cell || is_only_cell {
+        let Some(separator) = before.chars().next_back().or(end.rest.chars().next()) else { break };
+        if !ends_cell || encloses_row(lines, &position, &end, separator) {
             break;
         }
         position = end;
@@ -105,6 +105,16 @@ struct Position<'a> {
     line_index: usize,
     /// The unread part of that line.
     rest: &'a str,
+}
+
+/// Returns true if a line below `start`, up to `end`, has a link at the start of a cell, as in `Bob,http://…`.
+fn encloses_row(lines: &[&str], start: &Position, end: &Position, separator: char) -> bool {
+    let mut enclosed = lines[start.line_index + 1..end.line_index + 1].to_vec();
+    if let Some(last_line) = enclosed.last_mut() {
+        *last_line = &last_line[..last_line.len() - end.rest.len()];
+    }
+
+    enclosed.into_iter().filter_map(next_link).any(|link| link.before.ends_with(separator))
 }
 
 /// Returns the position after the closing quote, if there is one. A doubled quote is part of the text.
