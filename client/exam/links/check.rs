@@ -379,6 +379,15 @@ mod tests {
     }
 
     #[test]
+    fn text_in_the_cell_of_a_link_is_no_name_if_the_table_has_a_name_column() {
+        assert_names(&[
+            ("Name,Link\nZoë,\"Hi,\nhere it is, LINK\nThanks\"\n,\"LINK\nThanks\"", &["Zoë", ""]),
+            ("Link,Name\n\"LINK\nThanks\",Zoë", &["Zoë"]),
+            ("Name,Link\nZoë LINK,\nBob LINK", &["Zoë", "Bob"]),
+        ]);
+    }
+
+    #[test]
     fn stray_quote_does_not_join_students() {
         for list in [
             "Zoë,\"LINK\nBob,LINK\nAnn,LINK",

@@ -146,7 +146,12 @@ fn parse_line(line: &Line, columns: &Columns, is_mail_encoded: bool) -> ParsedLi
     let cells = |column| columns.cells_of(&line.text, column, decode);
     let address = other_texts.iter().find_map(|text| find_address(text));
     let id = address.or_else(|| cells(Column::Id).into_iter().next());
-    let mut name = choose_name(&other_texts, &cells(Column::Name));
+
+    let name_texts = match columns.texts_around_link_cells(&line.text) {
+        Some(texts) => texts.iter().map(|text| decode(text)).collect(),
+        None => other_texts.clone(),
+    };
+    let mut name = choose_name(&name_texts, &cells(Column::Name));
     if name.is_empty() {
         name = id.clone().unwrap_or_default();
     }

@@ -32,6 +32,21 @@ impl Columns {
         Columns { separator, columns: split_cells(header, separator).into_iter().map(classify_heading).collect() }
     }
 
+    /// Returns the texts around the cells that have links, which may also contain a greeting. Returns `None` unless the
+    /// row fits the header, and has a separate cell for the name.
+    pub fn texts_around_link_cells(&self, row: &str) -> Option<Vec<String>> {
+        let cells = split_cells(row, self.separator);
+        let has_link = |cell: &&str| next_link(cell).is_some();
+
+        let name_index = self.columns.iter().position(|column| *column == Column::Name)?;
+        if cells.len() != self.columns.len() || has_link(&cells[name_index]) {
+            return None;
+        }
+
+        let separator = self.separator.to_string();
+        Some(cells.split(has_link).map(|neighbours| neighbours.join(&separator)).collect())
+    }
+
     /// Returns the row's cells in the columns of one kind, except for those that are empty or have a link.
     pub fn cells_of(&self, row: &str, wanted: Column, decode: impl Fn(&str) -> String) -> Vec<String> {
         let cells = split_cells(row, self.separator).into_iter().zip(&self.columns);
