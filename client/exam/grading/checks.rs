@@ -6,7 +6,7 @@
 use std::fmt;
 
 use super::result::{CheckError, CheckResult};
-use super::{mid_round, output, same_log, single_node, startup, three_nodes, votes};
+use super::{mid_round, output, same_log, single_node, startup, step_down, three_nodes, votes};
 use crate::exam::student::world::World;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ const fn check(group: CheckGroup, name: &'static str, run: fn(&mut World) -> Che
     Check { name, group, run }
 }
 
-pub const CHECKS: [Check; 15] = [
+pub const CHECKS: [Check; 16] = [
     check(CheckGroup::Startup, "starts", startup::check_nodes_start),
     check(CheckGroup::Required, "typical-run", three_nodes::check_typical_run),
     check(CheckGroup::Required, "split-vote", three_nodes::check_split_vote),
@@ -48,6 +48,7 @@ pub const CHECKS: [Check; 15] = [
     check(CheckGroup::Advanced, "output", output::check_event_output),
     check(CheckGroup::Ungraded, "old-term", votes::check_old_term_denied),
     check(CheckGroup::Ungraded, "alone", three_nodes::check_no_leader_when_alone),
+    check(CheckGroup::Ungraded, "step-down", step_down::check_step_down),
 ];
 
 pub struct CheckOutcome {

@@ -14,7 +14,7 @@ use crate::exam::csv;
 
 /// The checks whose columns come last, after `ok` and `findings`. Earlier versions lack these checks. Putting them last
 /// keeps all older columns in their positions, for programs that read the CSV.
-const TRAILING_CHECK_COLUMNS: [&str; 1] = ["same-log"];
+const TRAILING_CHECK_COLUMNS: [&str; 2] = ["same-log", "step-down"];
 
 /// The cells of a row that do not belong to a check.
 struct FixedCells<'a> {

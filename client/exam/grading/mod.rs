@@ -7,7 +7,7 @@
 //! - `directory` reads what students have handed in, and `submissions` selects the files to grade.
 //! - `queue` runs the checks on a thread pool.
 //! - `checks` lists the checks. `startup`, `three_nodes`, `same_log`, `log_comparison`, `votes`, `two_leaders`,
-//!   `single_node`, `mid_round` and `output` implement them.
+//!   `step_down`, `single_node`, `mid_round` and `output` implement them.
 //! - `trial` controls the nodes during a check. It records each step in a *story*, a script that can be replayed.
 //! - `timing` adapts the time limits of a trial to the student's election timeout and heartbeat interval.
 //! - `problem` finds the first step of the protocol that is missing or broken.
@@ -29,6 +29,7 @@ mod result;
 mod same_log;
 mod single_node;
 mod startup;
+mod step_down;
 mod story;
 mod submissions;
 mod three_nodes;
@@ -54,7 +55,7 @@ use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, as_usage_error, combine_exit_codes, print_report, print_stderr};
 
 /// The version of the checks. Increment it with every change that can alter a student's results.
-const EXAM_VERSION: u32 = 9;
+const EXAM_VERSION: u32 = 10;
 const CSV_FILE: OutputFileKind = OutputFileKind {
     flag: "--csv",
     description: "a table of client exam",

@@ -472,12 +472,7 @@ fn has_accepted_entry(trial: &Trial, since: f64, follower: NodeId, text: &str) -
 
 /// Describes the state after [`Trial::wait_for_leader`] has timed out.
 fn describe_leaders(trial: &Trial) -> String {
-    let state = match trial.leaders().len() {
-        0 => "no node leads",
-        2 => "two nodes lead",
-        _ => "all three nodes lead",
-    };
-    format!("after {:.0} s {state}", trial.leader_wait_secs())
+    format!("after {:.0} s {}", trial.leader_wait_secs(), trial.describe_leader_count())
 }
 
 /// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.

@@ -240,6 +240,15 @@ impl Trial<'_> {
         self.world.leaders()
     }
 
+    /// Says how many nodes lead. The number must not be one.
+    pub fn describe_leader_count(&self) -> &'static str {
+        match self.leaders().len() {
+            0 => "no node leads",
+            2 => "two nodes lead",
+            _ => "all three nodes lead",
+        }
+    }
+
     /// Returns the latest `is_leader()` call that the node has answered. Returns `None` if the reply is out of date.
     pub fn latest_leader_poll(&self, node: NodeId) -> Option<&RecordedCall> {
         self.world.history.latest_leader_poll(node, self.now())

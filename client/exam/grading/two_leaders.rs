@@ -1,62 +1,96 @@
-//! The last part of the autograder's check `votes`: an election while a leader is running must not leave two leaders.
+//! Causes an election while a leader is running, and implements the last part of the autograder's check `votes`.
 //!
 //! Such an election also happens on a reliable network, for example if a follower's timeout expires just before a new
-//! leader's first heartbeat. Either node may win it.
+//! leader's first heartbeat. In Raft, it ends with exactly one leader. The assignment's code template says only that a
+//! leader refuses every vote, and not that it steps down. So `step-down` is not graded, and `votes` fails only a leader
+//! that grants its vote and keeps leading, which neither the template nor Raft allows.
 
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, evidence_lines};
 use super::trial::Trial;
+use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::RecordedCall;
+use crate::exam::student::rules::EvidenceLine;
 
 /// A follower may not know the leader's term, because a heartbeat carries none. Its first election is then in the
 /// leader's term, and it can win only the second.
-const ELECTIONS: usize = 2;
+pub const ELECTIONS: usize = 2;
 
 // The rule has two lines: a requirement of the assignment, and a hint in the form of a question.
-const RULE_STEP_DOWN: &str = "There is one leader. If another node wins an election, one of the two becomes a follower.
-  What does a leader do when it gets a vote request with a newer term, or a heartbeat?";
+const RULE_VOTER_DOES_NOT_LEAD: &str = "A leader either refuses a vote, or grants it and becomes a follower.
+  What does a leader do when it gets a vote request with a newer term?";
 
-/// Fires a follower's election timer, and fails if several nodes lead from then on. Passes if there is no leader or a
-/// node exits, because other checks report those failures.
-pub fn check_election_with_running_leader(trial: &mut Trial) -> Result<(), CheckError> {
+/// An election that the exam has caused, by firing the election timer of `follower`.
+pub struct Election {
+    old_leader: NodeId,
+    pub follower: NodeId,
+    pub fired_at: f64,
+}
+
+/// Fails if a leader votes for another node, and both lead from then on. Passes if there is no leader or a node exits,
+/// because other checks report those failures.
+pub fn check_vote_of_running_leader(trial: &mut Trial) -> Result<(), CheckError> {
     for _ in 0..ELECTIONS {
-        trial.wait_between_heartbeats()?;
-        let Some(leader) = trial.wait_for_leader()? else { return Ok(()) };
-        trial.record_claim(&format!("see leader {}", leader.0))?;
-        if trial.exited_node().is_some() {
-            return Ok(());
+        let Some(election) = cause_election(trial)? else { return Ok(()) };
+
+        // Both nodes may lead for a while, until one of them learns of the other.
+        trial.wait_during_election(|trial| vote_for_other_leader(trial, &election).is_none())?;
+        if let Some(vote) = vote_for_other_leader(trial, &election) {
+            let mut evidence = vec![vote.evidence_line_with_remark("the leader grants its vote")];
+            evidence.extend(leader_polls(trial));
+
+            let message = format!("{}, although {} has granted its vote", describe_result(trial, &election), vote.to);
+            // `fail_with_problem` would blame the follower for the election that the exam has caused.
+            return trial.fail(RULE_VOTER_DOES_NOT_LEAD, message, evidence, "see leader");
         }
 
-        let follower = trial.other_nodes(leader)[0];
-        let fired_at = trial.now();
-        trial.execute(&format!("timer {}", follower.0))?;
-
-        // Let the election finish. Two nodes may then lead for a while, until one of them learns of the other.
-        trial.sleep_for_two_heartbeats()?;
-        let is_resolved = trial.wait_during_election(|trial| trial.leaders().len() <= 1)?;
-        if !is_resolved {
-            return fail_for_several_leaders(trial, leader, follower, fired_at);
+        if trial.leaders().len() > 1 {
+            // Only `step-down` judges this.
+            break;
         }
     }
     Ok(())
 }
 
-fn fail_for_several_leaders(
-    trial: &mut Trial,
-    old_leader: NodeId,
-    follower: NodeId,
-    fired_at: f64,
-) -> Result<(), CheckError> {
+/// If the old leader still leads, returns the vote that it has granted to another current leader.
+fn vote_for_other_leader<'a>(trial: &'a Trial, election: &Election) -> Option<&'a RecordedCall> {
     let leaders = trial.leaders();
-    let mut evidence = evidence_lines(trial.calls_since(fired_at, RecordedCall::is_vote_request));
-    evidence.extend(evidence_lines(leaders.iter().filter_map(|node| trial.latest_leader_poll(*node))));
+    if !leaders.contains(&election.old_leader) {
+        return None;
+    }
 
+    let is_other_leader = |node| node != election.old_leader && leaders.contains(&node);
+    let requests = trial.calls_since(election.fired_at, RecordedCall::is_vote_request);
+    let mut votes = requests.into_iter().filter(|call| call.to == election.old_leader && call.returned_truthy());
+    votes.find(|vote| vote.calling_node().is_some_and(is_other_leader))
+}
+
+/// Fires a follower's election timer, and lets the election finish. Returns `None` without doing so if there is no
+/// single leader, or if a node has exited.
+pub fn cause_election(trial: &mut Trial) -> Result<Option<Election>, CheckError> {
+    trial.wait_between_heartbeats()?;
+    let Some(old_leader) = trial.wait_for_leader()? else { return Ok(None) };
+    trial.record_claim(&format!("see leader {}", old_leader.0))?;
+    if trial.exited_node().is_some() {
+        return Ok(None);
+    }
+
+    let follower = trial.other_nodes(old_leader)[0];
+    let fired_at = trial.now();
+    trial.execute(&format!("timer {}", follower.0))?;
+    trial.sleep_for_two_heartbeats()?;
+    Ok(Some(Election { old_leader, follower, fired_at }))
+}
+
+pub fn leader_polls(trial: &Trial) -> Vec<EvidenceLine> {
+    evidence_lines(ALL_NODES.into_iter().filter_map(|node| trial.latest_leader_poll(node)))
+}
+
+/// Describes an election that has not ended with exactly one leader.
+pub fn describe_result(trial: &Trial, election: &Election) -> String {
+    let Election { old_leader, follower, fired_at } = election;
     let elapsed = trial.now() - fired_at;
-    let count = if leaders.len() == 2 { "two" } else { "all three" };
-    let message = format!(
-        "the exam lets {follower} time out while {old_leader} leads, and after {elapsed:.0} s {count} nodes lead"
-    );
-    // `fail_with_problem` would blame the follower for the election that the exam has caused.
-    trial.fail(RULE_STEP_DOWN, message, evidence, "see leader")
+    let state = trial.describe_leader_count();
+    format!("the exam lets {follower} time out while {old_leader} leads, and after {elapsed:.0} s {state}")
 }

@@ -15,7 +15,7 @@ use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
 use super::timing::LEADER_WAIT_SECS;
 use super::trial::Trial;
-use super::two_leaders::check_election_with_running_leader;
+use super::two_leaders::check_vote_of_running_leader;
 use crate::exam::student::history::{RUN_START, RecordedCall};
 use crate::exam::student::rules::EvidenceLine;
 use crate::exam::student::world::World;
@@ -34,8 +34,8 @@ const RULE_VOTE_IN_NEW_TERM: &str = "A vote is valid for one term. In a newer te
 const RULE_REJECT_OLD_TERM: &str = "A vote for an older term is refused.
   Does request_vote() compare the terms?";
 
-/// Checks that a node votes at most once per term: before, during and after an election. Also checks that a further
-/// election does not leave two leaders.
+/// Checks that a node votes at most once per term: before, during and after an election. Also checks that a leader
+/// does not keep leading beside a node that it has voted for.
 pub fn check_one_vote_per_term(world: &mut World) -> CheckResult {
     let mut trial = check_before_election(world)?;
 
@@ -132,7 +132,7 @@ fn check_after_election(world: &mut World) -> Result<(), CheckError> {
     }
 
     check_votes_in_term_of_leader(&mut trial, leader)?;
-    check_election_with_running_leader(&mut trial)
+    check_vote_of_running_leader(&mut trial)
 }
 
 /// Asks each node to vote for another candidate in the leader's term, and checks that no node votes twice.

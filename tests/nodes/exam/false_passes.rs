@@ -51,9 +51,13 @@ fn aborted_run_neither_passes_nor_hides_a_failure() {
 
 #[test]
 #[ignore = "needs python3"]
-fn election_with_running_leader_must_not_leave_two_leaders() {
+fn leader_that_grants_its_vote_must_not_keep_leading() {
     let node = variant("never_steps_down");
-    assert_fails(&node, "votes", &["s two nodes lead", "request_vote(2, ", "a vote request with a newer term"]);
+    assert_fails(
+        &node,
+        "votes",
+        &["s two nodes lead", "request_vote(2, ", "◀ the leader grants its vote", "a vote request with a newer term"],
+    );
 
     // This node counts only its own elections, so a follower's first election is in the leader's term.
     let change = "-             self.term += 1\n+             self.term = self.count = getattr(self, 'count', 0) + 1";

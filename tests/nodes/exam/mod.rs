@@ -31,6 +31,7 @@ mod same_log;
 #[cfg(target_os = "linux")] // the semaphores are read from /dev/shm
 mod semaphores;
 mod stages;
+mod step_down;
 mod submissions;
 mod virtual_time;
 
@@ -136,8 +137,8 @@ fn run_exam<'a>(nodes: impl IntoIterator<Item = &'a Variant>, checks: &[&str], s
     let header = rows.next().unwrap_or_else(|| panic!("the CSV is empty: {report}"));
     let ok_column =
         header.iter().position(|cell| cell == "ok").unwrap_or_else(|| panic!("no column `ok` in {header:?}"));
-    // The CSV columns are `file`, one column per check, `ok`, `findings`, and a final check named `same-log`. Locate
-    // the final check from the end of the row, because `findings` may contain commas.
+    // The CSV columns are `file`, one column per check, `ok`, `findings`, and the checks `same-log` and `step-down`.
+    // Locate these two from the end of the row, because `findings` may contain commas.
     let verdict_cells =
         |row: &[String]| [&row[1..ok_column], &row[row.len() - (header.len() - ok_column - 2)..]].concat();
     let node_name = |file: &str| file.rsplit('/').next().unwrap_or_default().trim_end_matches(".py").to_string();

@@ -340,11 +340,11 @@ fn txt_file_is_graded_and_zip_file_is_reported() {
     // A `.py.txt` file can also be passed directly. The report's command to replay a failure must use that file name.
     write_files(dir.path(), &[("wrong.py.txt", "print('heartbeat')")]);
     let (report, _) = grade(&dir, "-", "wrong.py.txt");
-    assert!(report.starts_with("Exam 9 ") && report.contains(" play wrong.py.txt story."), "{report}");
+    assert!(report.starts_with("Exam 10 ") && report.contains(" play wrong.py.txt story."), "{report}");
 }
 
-/// The exam overwrites a CSV from an earlier run, even if that run had other checks. The `same-log` column comes last,
-/// because that check was added after the others.
+/// The exam overwrites a CSV from an earlier run, even if that run had other checks. The columns `same-log` and
+/// `step-down` come last, because these checks were added after the others.
 #[test]
 #[ignore = "needs python3"]
 fn existing_csv_is_overwritten_unless_user_added_column() {
@@ -363,6 +363,7 @@ fn existing_csv_is_overwritten_unless_user_added_column() {
     for (checks, header) in [
         ("votes", "file,votes,ok,findings\r\n"),
         ("same-log,votes", "file,votes,ok,findings,same-log\r\n"),
+        ("step-down,alone,same-log", "file,alone,ok,findings,same-log,step-down\r\n"),
         ("same-log", "file,ok,findings,same-log\r\n"),
         ("votes", "file,votes,ok,findings\r\n"),
     ] {
