@@ -57,9 +57,9 @@ fn writes_survive_random_kills_exactly_once() {
     let log = run_chaos(&mut cluster, long_test_seconds(30), kill_and_restart_nodes);
     for node in 1..=3 {
         let status = cluster.wait_until("the log is compacted", || {
-            // Allow a log of three times the snapshot size. A log file starts with the entries that the snapshot does
-            // not cover, and then grows by twice the snapshot size before the next compaction.
-            cluster.status(node).filter(|status| status.log_bytes <= 3 * status.snapshot_bytes.max(1000))
+            let status = cluster.status(node)?;
+            let grown_bytes = status.log_bytes.checked_sub(bytes_at_rotation(&cluster.data_dir(node))?)?;
+            (grown_bytes <= 2 * status.snapshot_bytes.max(1000)).then_some(status)
         });
         assert!(status.snapshot.index > 0 && status.log_len == status.last.index - status.snapshot.index, "{status:?}");
     }
@@ -68,6 +68,20 @@ fn writes_survive_random_kills_exactly_once() {
     (1..=3).for_each(|node| cluster.start_node(node));
     assert!(cluster.wait_for_equal_logs() == log, "{}", cluster.recent_output());
     cluster.assert_no_violations();
+}
+
+/// Returns the size that the newest log file had when the node created it, or `None` if it has just been deleted.
+///
+/// That part is batches 1 and 2, which repeat all entries that were not applied yet. It does not count towards the next
+/// snapshot, and is large if the node was catching up.
+fn bytes_at_rotation(data_dir: &Path) -> Option<u64> {
+    let names = fs::read_dir(data_dir).ok()?.flatten().map(|entry| entry.file_name());
+    let newest: u64 = names.filter_map(|name| name.to_str()?.strip_prefix("wal.")?.parse().ok()).max()?;
+    let text = fs::read_to_string(data_dir.join(format!("wal.{newest}"))).ok()?;
+
+    // A line starts with its checksum and its position, such as `2.4/9` for batch 2.
+    let is_in_first_batches = |line: &&str| matches!(line.split([' ', '.']).nth(1), Some("1" | "2"));
+    Some(text.lines().take_while(is_in_first_batches).map(|line| line.len() as u64 + 1).sum())
 }
 
 #[test]
