@@ -20,7 +20,7 @@
 
 mod cause;
 mod cause_lines;
-mod days;
+pub(crate) mod days;
 pub(crate) mod line;
 #[doc(hidden)]
 pub mod mark;

@@ -15,7 +15,6 @@ use crate::types::NodeId;
 pub use super::cause::{Cause, CauseRef, needs, shows};
 
 // On which day a line was printed, given that it shows only the time of day.
-pub(crate) use super::days::time_of_line;
 pub use super::days::{DAY, span, start_days, time_after};
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their

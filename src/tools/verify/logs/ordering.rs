@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use super::parsed::FilePlace;
 use super::processes::{ProcessLine, ProcessLines};
+use crate::event::days::time_of_line;
 use crate::event::{Event, order};
 use crate::types::DiskId;
 
@@ -50,7 +51,7 @@ pub fn concat_processes(processes: Vec<Process>, run: usize, lines: &mut Vec<Log
             let ProcessLine { place, mut event, is_sure, after_hole } = line;
 
             // Add whole days, so that the timestamps keep increasing past midnight.
-            let at = order::time_of_line(&event, previous_time);
+            let at = time_of_line(&event, previous_time);
             Arc::make_mut(&mut event).at = at;
             previous_time = at;
 
@@ -139,7 +140,7 @@ fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
     for group in sorted_by_term.chunk_by_mut(have_same_terms) {
         group.sort_by_key(|&index| {
             let first_line = processes[index].output.lines.first();
-            first_line.map(|line| order::time_of_line(&line.event, previous_end))
+            first_line.map(|line| time_of_line(&line.event, previous_end))
         });
 
         let (_, end) = time_span(group[group.len() - 1]);
