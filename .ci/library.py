@@ -110,7 +110,7 @@ def main() -> int:
         return report_unknown_format(error, may_skip=not arguments.add)
 
     if not check(released, library):
-        print('help: see "Releases" in tests/README.md')
+        print("help: see the library's rules in tests/releases.md")
         return 1
 
     if arguments.add:

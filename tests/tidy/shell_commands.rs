@@ -18,7 +18,8 @@ const SHELL_NAMES: &[&str] = &["bash", "zsh", "PowerShell", "Linux"];
 /// arguments, and an unquoted `?` as a wildcard. zsh is the default shell of macOS.
 #[test]
 fn commands_can_be_pasted_into_every_shell() {
-    let roots = ["README.md", "docker-compose.yml", "Dockerfile", "src", "client", "tests/README.md"];
+    let roots =
+        ["README.md", "docker-compose.yml", "Dockerfile", "src", "client", "tests/README.md", "tests/releases.md"];
     let mut files = read_files(&roots, &[".md", ".yml", "Dockerfile", ".rs", ".js", ".html"]);
     files.retain(|path, _| !path.ends_with("tests.rs"));
 

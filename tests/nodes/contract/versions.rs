@@ -1,5 +1,5 @@
 //! Tests compatibility between clients and nodes of different releases. Mocks imitate the old nodes, with replies that
-//! were recorded from the first release. `tests/README.md` lists the releases.
+//! were recorded from the first release. `tests/releases.md` lists the releases.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};

@@ -136,11 +136,11 @@ fn disk_lost_during_upgrade_is_detected() {
     assert_has_fixture_data(&cluster, &fixture, &[]);
 }
 
-/// The table in tests/README.md must have a row for each directory in `tests/released`. Its last row must describe the
-/// current version.
+/// The table in tests/releases.md must have a row for each directory in `tests/released`. Its last row must describe
+/// the current version.
 #[test]
 fn release_table_ends_with_current_version() {
-    let page = manual::read("tests/README.md");
+    let page = manual::read("tests/releases.md");
     let rows = page.lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
     // The columns are the version, the commit and the data format.
     let rows: Vec<Vec<&str>> =
@@ -148,16 +148,16 @@ fn release_table_ends_with_current_version() {
     for release_dir in subdirs(&releases_dir()) {
         assert!(
             rows.iter().any(|row| release_dir.ends_with(row[1])),
-            "tests/README.md lacks {}",
+            "tests/releases.md lacks {}",
             release_dir.display()
         );
     }
-    let [earlier_rows @ .., last_row] = &rows[..] else { panic!("tests/README.md has no table of releases") };
+    let [earlier_rows @ .., last_row] = &rows[..] else { panic!("tests/releases.md has no table of releases") };
     assert_eq!([last_row[0], last_row[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
     assert!(earlier_rows.iter().all(|row| row[0] != last_row[0]), "an earlier release has the same version");
-    let data_manual = manual::read("client/docs/data.md");
+    let backup_page = manual::read("client/docs/data.md");
     assert!(
-        data_manual.contains(&format!("\n| {} | ", last_row[2])),
+        backup_page.contains(&format!("\n| {} | ", last_row[2])),
         "client/docs/data.md lacks format {}",
         last_row[2]
     );
