@@ -1,19 +1,21 @@
-//! Runs the procedures of client/docs/data.md against the Docker Compose cluster, with the commands from that page.
+//! Runs the procedures of client/docs/backup.md and client/docs/data.md against the Docker Compose cluster, with the
+//! commands from those pages.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::sync::LazyLock;
 
-use crate::cluster::{ComposeCluster, THREE_NODES, compose, docker, run_manual_block, run_ok, wait_for};
+use crate::cluster::{
+    ComposeCluster, THREE_NODES, compose, docker, run_manual_block, run_manual_command, run_ok, wait_for,
+};
 use crate::manual;
 
-static PAGE: LazyLock<String> = LazyLock::new(|| manual::read("client/docs/data.md"));
-
-/// Returns the first code block after `heading`.
-fn code_block(heading: &str) -> &'static str {
-    let (_, section) = PAGE.split_once(heading).unwrap_or_else(|| panic!("data.md lacks {heading}"));
-    section.split("```").nth(1).expect("a code block").trim()
+/// Returns the code blocks of the section `## HEADING`, including those of its subsections.
+fn code_blocks(page: &str, heading: &str) -> Vec<String> {
+    let text = manual::read(page);
+    let (_, rest) = text.split_once(&format!("\n## {heading}\n")).unwrap_or_else(|| panic!("{page} lacks {heading}"));
+    let section = rest.split("\n## ").next().unwrap();
+    section.split("```").skip(1).step_by(2).map(|block| block.trim().to_owned()).collect()
 }
 
 /// After the restore, each node must have exactly the strings of the backup, and accept new ones. This also shows that
@@ -25,7 +27,7 @@ pub fn restore_returns_to_the_backup(cluster: &ComposeCluster) {
     cluster.run_client(&["append", "до копии"]);
     cluster.wait_until_settled(&THREE_NODES);
     let backed_up = cluster.replicated_log("node_1");
-    run_manual_block(code_block("\n## Back up\n"), &dir);
+    run_manual_block(&code_blocks("client/docs/backup.md", "Back up").join("\n"), &dir);
     // Write more than `SNAPSHOT_LOG_BYTES`.
     cluster.run_client(&["bench", "--clients", "4", "--size", "65536", "--count", "80"]);
     for node in THREE_NODES {
@@ -33,7 +35,11 @@ pub fn restore_returns_to_the_backup(cluster: &ComposeCluster) {
     }
     // The page tells the reader to press Ctrl-C first, which stops all containers.
     run_ok(&mut compose(&["stop"]));
-    run_manual_block(code_block("\n## Restore\n"), &dir);
+    let blocks = code_blocks("client/docs/backup.md", "Restore");
+    let (print_strings, restore_steps) = blocks.split_last().expect("the section has commands");
+    run_manual_block(&restore_steps.join("\n"), &dir);
+    let strings = run_manual_command(print_strings, "");
+    assert!(strings.ends_with(" \"до копии\"\n"), "{strings}");
     cluster.assert_replicated(&THREE_NODES, &["до копии"]);
     assert!(cluster.replicated_log("node_1") == backed_up, "the restored log differs from the backup");
     assert!(cluster.run_client(&["append", "after the restore"]).starts_with("ok "));
@@ -43,10 +49,9 @@ pub fn restore_returns_to_the_backup(cluster: &ComposeCluster) {
 /// Runs two recovery procedures on node 3. The first deletes only the node's `committed` file. The second deletes all
 /// its files. The other nodes then distrust node 3 until `client readmit` approves its new disk.
 pub fn recovery_procedures_work(cluster: &ComposeCluster) {
-    for heading in ["### A missing entry\n", "### A disk that forgets\n"] {
-        let (_, section) = PAGE.split_once(heading).expect("a heading of client/docs/data.md");
-        let (_, commands) =
-            section.split_once("```\ndocker container stop node_3\n").expect("the section stops node_3");
+    for heading in ["A missing entry", "A disk that forgets"] {
+        let blocks = code_blocks("client/docs/data.md", heading).join("\n");
+        let (_, commands) = blocks.split_once("docker container stop node_3\n").expect("the section stops node_3");
         cluster.assert_replicated(&THREE_NODES, &["SET 5"]);
         cluster.stop_node("node_3");
         run_ok(Command::new("sh").arg("-ec").args(commands.split_inclusive("docker container start node_3\n").next()));

@@ -155,10 +155,10 @@ fn release_table_ends_with_current_version() {
     let [earlier_rows @ .., last_row] = &rows[..] else { panic!("tests/releases.md has no table of releases") };
     assert_eq!([last_row[0], last_row[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
     assert!(earlier_rows.iter().all(|row| row[0] != last_row[0]), "an earlier release has the same version");
-    let backup_page = manual::read("client/docs/data.md");
+    let backup_page = manual::read("client/docs/backup.md");
     assert!(
         backup_page.contains(&format!("\n| {} | ", last_row[2])),
-        "client/docs/data.md lacks format {}",
+        "client/docs/backup.md lacks format {}",
         last_row[2]
     );
 }
