@@ -348,9 +348,11 @@ fn split_vote_needs_majority_of_followers() {
 #[test]
 fn exercise_makes_terms_grow() {
     let page = crate::common::manual::read("client/docs/faults.md");
-    let (_, rest) = page.split_once("**See terms grow.**").unwrap();
-    let code_spans = Vec::from_iter(rest.split("\n- ").next().unwrap().split('`').skip(1).step_by(2));
-    let [setting, cut_off, heal] = code_spans[..] else { panic!("{code_spans:?}") };
+    let (_, rest) = page.split_once("### See terms grow\n").unwrap();
+    let section = rest.split("\n#").next().unwrap();
+    let setting = section.lines().find_map(|line| line.strip_suffix(" docker compose up")).expect("a setting");
+    let commands = Vec::from_iter(section.lines().filter_map(|line| line.strip_prefix("docker exec lab ")));
+    let [cut_off, heal] = commands[..] else { panic!("{commands:?}") };
     let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], setting.split_once('=').unwrap()]);
     let leader = cluster.wait_for_leader();
     let term_of = |node| cluster.status(node).map(|status| status.term);
