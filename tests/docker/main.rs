@@ -2,8 +2,8 @@
 //! for students' Python nodes. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
 //!
 //! `cluster.rs` starts the cluster. `readme.rs` runs the commands of README.md, and `data.rs` those of
-//! client/docs/data.md. `image.rs` checks the build. Set `COMPOSE=docker-compose` to use Compose 1. Do not run the
-//! browser tests at the same time; `tests/nodes/page/mod.rs` says why.
+//! client/docs/backup.md and client/docs/data.md. `image.rs` checks the build. Set `COMPOSE=docker-compose` to use
+//! Compose 1. Do not run the browser tests at the same time; `tests/nodes/page/mod.rs` says why.
 //!
 //! Besides the nodes, Compose starts three containers. `client` runs a demo and exits, `web` serves HTTP, and `lab`
 //! stays up so that client commands can be executed in it.
@@ -168,9 +168,12 @@ server.serve_forever()
     let [exam_commands, teacher_commands] = docs.each_ref().map(|doc| {
         doc.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect::<Vec<_>>()
     });
-    let ([student_command, build_command, ..], [linux_command]) = (&exam_commands[..], &teacher_commands[..]) else {
+    let ([build_command, student_command, ..], [teacher_build_command, linux_command]) =
+        (&exam_commands[..], &teacher_commands[..])
+    else {
         panic!("{exam_commands:?} {teacher_commands:?}")
     };
+    assert_eq!(build_command, teacher_build_command);
     build_image();
     let build_output = run_in_shell(build_command, "");
     assert!(build_output.status.success(), "{build_output:?}");
@@ -450,8 +453,9 @@ fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
     assert_eq!(saved.matches(" START ").count(), 5, "{saved}");
 }
 
-/// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides of the partition, and
-/// normally forwards a write to the majority. The query `?only=node` restricts a write to the node that owns the port.
+/// Runs the partition example of client/docs/http-exercises.md. The HTTP server can reach both sides of the partition,
+/// and normally forwards a write to the majority. The query `?only=node` restricts a write to the node that owns the
+/// port.
 fn http_write_succeeds_only_in_majority_partition(cluster: &ComposeCluster) {
     let leader = cluster.wait_until_settled(&FIVE_NODES).node;
     let node_number = |node: &str| node["node_".len()..].parse::<u16>().unwrap_or_default();
