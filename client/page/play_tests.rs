@@ -201,19 +201,43 @@ fn claim_quotes_earlier_log_lines_exactly() {
     }
 }
 
+/// A command's row has its help text for the simulated cluster or, if it exists only for Python nodes, for those.
 #[test]
 fn manual_lists_all_commands() {
-    let table_cell = |support| match support {
-        play::Support::Same => "the same",
-        play::Support::Differs(text) => text,
-        play::Support::Unsupported => play::NEVER,
-    };
-    for CommandHelp { usage, in_virtual_time, with_processes, with_student } in COMMANDS {
-        let descriptions =
-            [in_virtual_time.unwrap_or(play::NEVER), table_cell(with_processes), table_cell(with_student)];
-        let row = format!("| `{}` | {} |", usage.replace('|', "\\|"), descriptions.join(" | "));
-        assert!(MANUAL.contains(&row), "client/docs/stories.md lacks this row:\n{row}");
+    let page = MANUAL.replace('`', "");
+    for command in COMMANDS {
+        let description = match (command.in_virtual_time, command.with_student) {
+            (Some(text), _) | (None, play::Support::Differs(text)) => text,
+            _ => panic!("{} has no description", command.usage),
+        };
+        let row = format!("\n| {} | {description} |\n", command.usage.replace('|', "\\|"));
+        assert!(page.contains(&row), "client/docs/stories.md lacks this row:{row}");
     }
+}
+
+#[test]
+fn manual_lists_commands_that_differ() {
+    assert_manual_lists_differences("With real processes", |command| command.with_processes);
+    assert_manual_lists_differences("With your own node", |command| command.with_student);
+}
+
+fn assert_manual_lists_differences(heading: &str, support_of: fn(&CommandHelp) -> play::Support) {
+    let (_, rest) = MANUAL.split_once(&format!("\n## {heading}\n")).expect(heading);
+    let section = rest.split("\n## ").next().unwrap();
+
+    let mut unsupported = Vec::new();
+    for command in COMMANDS.iter().filter(|command| command.in_virtual_time.is_some()) {
+        let name = command.usage.split(' ').next().unwrap();
+        match support_of(command) {
+            play::Support::Same => {}
+            play::Support::Unsupported => unsupported.push(format!("`{name}`")),
+            play::Support::Differs(_) => assert!(section.contains(&format!("`{name}")), "{heading:?} lacks {name}"),
+        }
+    }
+
+    let (last, others) = unsupported.split_last().expect("an unsupported command");
+    let sentence = format!("It does not support {} or {last}.", others.join(", "));
+    assert!(section.contains(&sentence), "{heading:?} of client/docs/stories.md lacks this sentence:\n{sentence}");
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! Tests the arguments of `client play`, which shows a story in the web UI. A *story* is a text script of cluster
 //! events. This file also tests the `--host` flag of `client cluster`.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::process::Stdio;
 
 use crate::common::web::WebServer;
-use crate::common::{TempDir, binary_path, clean_command, find_free_port_range};
+use crate::common::{TempDir, binary_path, clean_command, find_free_port_range, manual};
 
 /// Starts the client in `dir`. Returns its web server, and the output line that contains the URL.
 fn start_server(dir: &TempDir, arguments: &[&str]) -> (WebServer, String) {
@@ -54,4 +54,24 @@ fn story_file_with_link_like_name_is_read_as_file() {
     let mut command = clean_command(binary_path("client"));
     let output = command.current_dir(dir.path()).args(["play", "node.py", "story.md"]).output().unwrap();
     assert!(String::from_utf8_lossy(&output.stderr).contains("cannot be read as a file"), "{output:?}");
+}
+
+/// A story prints the same lines in every run, so the manual's first example must match its output.
+#[test]
+fn first_story_of_manual_prints_quoted_lines() {
+    let page = manual::read("client/docs/stories.md");
+    let blocks = Vec::from_iter(page.split("```").skip(1).step_by(2).map(str::trim_start));
+    let [story, command, quoted_output, ..] = blocks[..] else { panic!("{blocks:?}") };
+    assert!(command.contains(" client play - "), "{command}");
+
+    let mut client = clean_command(binary_path("client"));
+    let mut child = client.args(["play", "-"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(story.as_bytes()).unwrap();
+    let output = child.wait_with_output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let printed = String::from_utf8_lossy(&output.stdout);
+    for quoted in quoted_output.lines().filter(|line| *line != "…") {
+        assert!(printed.lines().any(|line| line == quoted), "{quoted}\nis not in\n{printed}");
+    }
 }
