@@ -12,6 +12,11 @@ use crate::wire::{cluster_id, timers};
 
 static PAGE: LazyLock<String> = LazyLock::new(|| manual::read("client/docs/protocol.md"));
 
+/// Returns the part of the page about clients, and the part about nodes.
+fn split_page() -> (&'static str, &'static str) {
+    PAGE.split_once("\n## From an election to a commit").unwrap()
+}
+
 /// Returns the lines in the code blocks of `text`, without a direction such as `1→2`.
 fn code_lines(text: &str) -> impl Iterator<Item = &str> {
     let lines = text.split("```").skip(1).step_by(2).flat_map(|block| block.trim().lines());
@@ -26,7 +31,7 @@ fn assert_all_kinds_occur(kinds: Vec<&str>, lines: &[&str]) {
 
 #[test]
 fn lines_between_nodes_are_valid_and_complete() {
-    let (text, _) = PAGE.split_once("\n## Clients").unwrap();
+    let (_, text) = split_page();
     let (mut bodies, mut commands) = (Vec::new(), Vec::new());
     for line in code_lines(text) {
         let result = if line.starts_with("hello ") {
@@ -64,7 +69,7 @@ fn snapshot_example_ends_with_append_entries_reply() {
 
 #[test]
 fn client_requests_are_valid_and_complete() {
-    let (_, text) = PAGE.split_once("\n## Clients").unwrap();
+    let (text, _) = split_page();
     let is_request =
         |line: &str| [timers::REQUEST, cluster_id::REQUEST].contains(&line) || Request::decode(line).is_ok();
     let is_answer = |line: &str| {
@@ -79,7 +84,9 @@ fn client_requests_are_valid_and_complete() {
     for row in text.lines().filter(|line| line.starts_with("| `")) {
         let examples = |column| row.split('|').nth(column).unwrap().split('`').skip(1).step_by(2);
         requests.extend(examples(1));
-        for answer in examples(2).filter(|answer| !answer.ends_with('…')) {
+        // The third column has notes, or the last line of a page.
+        let last_lines = examples(3).filter(|example| example.starts_with("end"));
+        for answer in examples(2).filter(|answer| !answer.ends_with('…')).chain(last_lines) {
             assert!(is_answer(answer), "invalid answer: {answer}");
         }
     }
