@@ -21,7 +21,7 @@ const FIRST_SCREEN_LINES: usize = 24;
 /// Returns the shell commands in the first `line_count` lines of the README.
 fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
     let code = README.lines().take(line_count).flat_map(|line| {
-        let is_in_code_block = line.starts_with("docker ") || line.starts_with("cargo ");
+        let is_in_code_block = ["docker ", "cargo ", "PRE_VOTE="].iter().any(|start| line.starts_with(start));
         line.split('`').skip(usize::from(!is_in_code_block)).step_by(2)
     });
     code.filter(|code| code.contains("docker ") || code.starts_with("cargo "))
