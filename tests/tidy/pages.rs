@@ -1,0 +1,73 @@
+//! Checks that a reader can find each page of the manual, learns what it is about, and is warned before a command
+//! deletes something.
+
+use std::collections::BTreeMap;
+
+use crate::fail_if_any;
+use crate::project::{read, read_files};
+
+fn pages() -> BTreeMap<String, String> {
+    read_files(&["README.md", "src", "client", "tests"], &[".md"])
+}
+
+#[test]
+fn readme_links_to_every_page() {
+    // src/README.md links to the second one.
+    const NOT_LINKED: [&str; 2] = ["README.md", "src/deprecated/README.md"];
+
+    let readme = read("README.md");
+    let mut errors = Vec::new();
+    for path in pages().into_keys() {
+        if !NOT_LINKED.contains(&path.as_str()) && !readme.contains(&format!("]({path})")) {
+            errors.push(path);
+        }
+    }
+
+    fail_if_any(errors, "Add the page to a table at the end of README.md.");
+}
+
+#[test]
+fn every_page_begins_with_a_sentence() {
+    let mut errors = Vec::new();
+    for (path, text) in pages() {
+        let first_line = text.lines().skip(1).find(|line| !line.is_empty()).unwrap_or_default();
+        if ["#", "|", "```"].iter().any(|markup| first_line.starts_with(markup)) {
+            errors.push(format!("{path}: {first_line}"));
+        }
+    }
+
+    fail_if_any(errors, "Below the title, say what the page is about, and who needs it.");
+}
+
+/// The paragraph above a code block must say "delete" if a command in the block deletes data or log output.
+#[test]
+fn warning_precedes_every_command_that_deletes() {
+    let mut errors = Vec::new();
+    let mut block_count = 0;
+    for (path, text) in pages() {
+        // Prose and code blocks alternate.
+        let parts = Vec::from_iter(text.split("```"));
+        for pair in parts.chunks_exact(2) {
+            let (prose, block) = (pair[0], pair[1]);
+            let Some(command) = block.lines().find(|line| deletes_something(line)) else { continue };
+            block_count += 1;
+
+            let paragraph = prose.trim_end().rsplit("\n\n").next().unwrap_or_default();
+            if !paragraph.to_lowercase().contains("delete") {
+                errors.push(format!("{path}: {command}"));
+            }
+        }
+    }
+
+    fail_if_any(errors, "Say what the command deletes, in the paragraph above it.");
+    assert!(block_count >= 10, "only {block_count} blocks found: the scanner is broken");
+}
+
+fn deletes_something(command: &str) -> bool {
+    let Some((variables, arguments)) = command.split_once("docker ") else { return false };
+    let has_word = |word| arguments.split(' ').any(|argument| argument == word);
+
+    // With new settings or new code, Compose replaces the containers, and their output is lost.
+    let replaces_containers = has_word("up") && (variables.contains('=') || has_word("--build"));
+    replaces_containers || has_word("down") || has_word("rm") || has_word("-delete")
+}
