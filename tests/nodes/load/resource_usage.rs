@@ -28,38 +28,21 @@ fn statuses(cluster: &TestCluster) -> Vec<NodeStatus> {
 #[test]
 #[cfg(all(target_os = "linux", target_env = "gnu"))] // LD_PRELOAD
 fn concurrent_appends_share_syncs_and_messages() {
-    use crate::common::{TEST_TIMEOUT, retrying_client::RetryingClient};
-    use std::{thread, time::Instant};
+    use crate::common::client_harness::run_client;
 
-    const CLIENTS: usize = 64;
-    const APPENDS: usize = 50;
+    const APPENDS: usize = 3200;
     let slow_disk = crate::storage::slow_disk::SlowDiskCluster::start();
     slow_disk.set_sync_delay_ms(20);
     let (cluster, leader) = (&slow_disk.nodes, slow_disk.leader);
     let before = statuses(cluster);
 
-    let addresses: Vec<_> = (1..=3).map(|node| cluster.address(node)).collect();
-    let results: Vec<Result<(), String>> = thread::scope(|scope| {
-        let spawn_client = |number: usize| {
-            let addresses = addresses.clone();
-            scope.spawn(move || {
-                let mut client = RetryingClient::new(addresses, leader - 1);
-                // Each client has one request in flight, so a batch can only combine requests of different clients.
-                (0..APPENDS).try_for_each(|sequence| {
-                    client.append(&format!("{number}:{sequence}"), Instant::now() + TEST_TIMEOUT).map(drop)
-                })
-            })
-        };
-        let clients: Vec<_> = (0..CLIENTS).map(spawn_client).collect();
-        clients
-            .into_iter()
-            .map(|client| client.join().unwrap_or_else(|_| Err("a client panicked".to_string())))
-            .collect()
-    });
-    if let Some(error) = results.into_iter().find_map(Result::err) {
-        cluster.fail(&error);
-    }
-    assert_eq!(cluster.wait_for_equal_logs().len(), CLIENTS * APPENDS + 1);
+    // The clients run in another process, so that their connections do not count towards the tests' limit on open
+    // files. Each client has one request in flight, so a batch can only combine requests of different clients.
+    let workload = ["bench", "--clients=64", "--pipeline=1", "--size=27", &format!("--count={APPENDS}")];
+    let time_limits = ["--seconds=600", "--timeout=180"];
+    let output = run_client(&[&cluster.peer_list()], &[&workload[..], &time_limits].concat());
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(cluster.wait_for_equal_logs().len(), APPENDS + 1, "{output:?}");
 
     for (before, after) in before.iter().zip(statuses(cluster)) {
         let (syncs, entries) = (after.syncs - before.syncs, after.commit - before.commit);
