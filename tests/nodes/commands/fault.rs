@@ -1,6 +1,7 @@
 //! Tests the fault injection commands (`client fault`, `partition`, `heal` and `split-vote`) against node processes.
 
 use std::process::{Output, Stdio};
+use std::thread;
 
 use crate::common::{SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, shorten_client_path};
 use raft_lab::event::EventKind;
@@ -266,24 +267,30 @@ fn assert_few_faults_and_no_restart(cluster: &TestCluster) {
     assert!(count("FAULT") <= 1 + 25, "{}", cluster.recent_output());
 }
 
+/// Both cluster sizes run at the same time, so that the test waits only once.
 #[test]
 fn split_vote_stops_no_node_and_logs_few_faults() {
-    for size in [3, 5] {
-        let cluster = TestCluster::start_with(size, &SLOW_TIMERS);
-        cluster.append("before");
-        expect_success(&cluster, &["split-vote"]);
-        (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
-        assert_few_faults_and_no_restart(&cluster);
-        // `client verify` lists the situations that it finds in log output. It must find a split vote, but no node
-        // failure.
-        let dir = TempDir::new();
-        let log = dir.path().join("run.log");
-        std::fs::write(&log, (1..=size).flat_map(|node| cluster.marked_log_lines(node)).collect::<Vec<_>>().join("\n"))
-            .unwrap();
-        let report = expect_success(&cluster, &["verify", &log.display().to_string()]);
-        for line in ["seen      split vote: ", "not seen  dead leader: ", "not seen  dead follower: "] {
-            assert!(report.contains(line), "{report}");
-        }
+    thread::scope(|scope| {
+        scope.spawn(|| check_log_output_of_split_vote(3));
+        check_log_output_of_split_vote(5);
+    });
+}
+
+fn check_log_output_of_split_vote(size: usize) {
+    let cluster = TestCluster::start_with(size, &SLOW_TIMERS);
+    cluster.append("before");
+    expect_success(&cluster, &["split-vote"]);
+    (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
+    assert_few_faults_and_no_restart(&cluster);
+
+    // `client verify` lists the situations that it finds in log output. It must find a split vote, but no node failure.
+    let dir = TempDir::new();
+    let log = dir.path().join("run.log");
+    std::fs::write(&log, (1..=size).flat_map(|node| cluster.marked_log_lines(node)).collect::<Vec<_>>().join("\n"))
+        .unwrap();
+    let report = expect_success(&cluster, &["verify", &log.display().to_string()]);
+    for line in ["seen      split vote: ", "not seen  dead leader: ", "not seen  dead follower: "] {
+        assert!(report.contains(line), "{report}");
     }
 }
 
@@ -315,7 +322,7 @@ fn one_of_the_candidates_wins_after_the_split_vote() {
 }
 
 #[test]
-fn split_vote_can_be_interrupted_and_accepts_any_leader_after_the_timeout() {
+fn split_vote_can_be_interrupted() {
     let cluster = cluster_with_impatient_leader("100000-200000", &[]);
     let mut command = clean_command(binary_path("client"));
     let mut child =
@@ -326,8 +333,13 @@ fn split_vote_can_be_interrupted_and_accepts_any_leader_after_the_timeout() {
     assert!(status.contains("\nnode_1: timer off: ") && status.contains("until you run `client heal`"), "{status}");
     expect_success(&cluster, &["heal"]);
     assert_no_faults(&cluster);
-
     cluster.append("after the interruption");
+}
+
+#[test]
+fn split_vote_accepts_any_leader_after_the_timeout() {
+    let cluster = cluster_with_impatient_leader("100000-200000", &[]);
+    cluster.append("before");
     let stdout = expect_success(&cluster, &["--timeout=2", "split-vote"]);
     assert!(stdout.contains("No candidate has won in time") && stdout.contains("\nnode_1 leads t"), "{stdout}");
     assert_no_faults(&cluster);

@@ -161,10 +161,16 @@ fn error_for_list_that_keeps_changing_suggests_pausing_the_writer() {
         let next = if line.contains("from=2") { 3 } else { 2 };
         reply_line(&format!("value \"ü\"\nend-of-values next={next} total=2 changed={next}@1 {FRESHNESS_FIELDS}"))
     });
-    let output = run_client(&[&node.address], &["get", "a", "--timeout", GIVE_UP_TIMEOUT]);
-    assert_failure(&output, 1, &["changes faster than it can be read\nhelp: pause the clients that write"]);
     let web = WebServer::start_for_cluster(&node.address, 1, &["--timeout", GIVE_UP_TIMEOUT]);
-    assert!(web.get(1, "/keys/a").expect_status(503).error().contains("help: pause the clients that write"));
+
+    // Both reads run at the same time, so that the test waits only once.
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            let output = run_client(&[&node.address], &["get", "a", "--timeout", GIVE_UP_TIMEOUT]);
+            assert_failure(&output, 1, &["changes faster than it can be read\nhelp: pause the clients that write"]);
+        });
+        assert!(web.get(1, "/keys/a").expect_status(503).error().contains("help: pause the clients that write"));
+    });
 }
 
 #[test]

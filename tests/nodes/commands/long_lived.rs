@@ -69,6 +69,7 @@ fn take_backup(cluster: &mut TestCluster) -> TempDir {
     cluster.kill(1);
     copy_dir(&cluster.data_dir(1), &backup.path().join("data"));
     cluster.start_node(1);
+    cluster.start_election(1);
     backup
 }
 
@@ -78,6 +79,7 @@ fn restart_from_backup(cluster: &mut TestCluster, backup: Option<&TempDir>) {
     fs::remove_dir_all(cluster.data_dir(1)).unwrap();
     backup.inspect(|backup| copy_dir(&backup.path().join("data"), &cluster.data_dir(1)));
     cluster.start_node(1);
+    cluster.start_election(1);
     cluster.wait_for_leader();
 }
 

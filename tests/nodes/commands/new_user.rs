@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::client_harness::*;
@@ -262,13 +263,19 @@ fn waiting_client_lists_unreachable_nodes() {
     let unreachable = [unused_address(), unused_address()];
     let append_stderr =
         |addresses: &[&str]| utf8(&run_client(addresses, &["--timeout", "3", "append", "x"]).stderr).to_string();
-    let in_order_stderr = append_stderr(&[&follower.address, &unreachable[0], &unreachable[1]]);
+
+    // Both clients run at the same time, so that the test waits only once.
+    let (in_order_stderr, swapped_stderr) = thread::scope(|scope| {
+        let swapped = scope.spawn(|| append_stderr(&[&unreachable[0], &follower.address]));
+        let in_order = append_stderr(&[&follower.address, &unreachable[0], &unreachable[1]]);
+        (in_order, swapped.join().unwrap())
+    });
+
     assert!(
         in_order_stderr.contains("client: no leader found yet; node_2 and node_3 are unreachable"),
         "{in_order_stderr}"
     );
-    // Here node_1 is second in the list, so positions do not match node ids. The client must print the address instead.
-    let swapped_stderr = append_stderr(&[&unreachable[0], &follower.address]);
+    // If node_1 is second in the list, positions do not match node ids. The client must print the address instead.
     assert!(
         swapped_stderr.contains(&format!("client: no leader found yet; {} is unreachable", unreachable[0])),
         "{swapped_stderr}"

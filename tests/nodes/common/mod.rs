@@ -174,13 +174,7 @@ impl TestCluster {
     /// if there is already a leader, or if fault injection is disabled.
     pub fn start_election(&self, node: usize) {
         // The candidate's connections are not enough: a voter replies on its own, and drops a vote without one.
-        let running = self.running_nodes();
-        for running_node in &running {
-            self.wait_until(&format!("node {running_node} is connected to all running nodes"), || {
-                let connected_count = self.status(*running_node)?.peers.iter().filter(|(_, is_up)| *is_up).count();
-                (connected_count + 1 == running.len()).then_some(())
-            });
-        }
+        self.wait_until_connected();
 
         // A *fault* is a failure that a test asks a node to simulate, such as an election timeout.
         let last_faults_setting = self.settings.iter().rfind(|(name, _)| name == "FAULTS");
@@ -188,6 +182,17 @@ impl TestCluster {
         if faults_enabled && self.leader().is_none() {
             // If this fails, a real timeout starts the election later.
             let _ = self.inject_fault(node, "timeout");
+        }
+    }
+
+    /// Waits until each running node is connected to all the others.
+    pub fn wait_until_connected(&self) {
+        let running = self.running_nodes();
+        for running_node in &running {
+            self.wait_until(&format!("node {running_node} is connected to all running nodes"), || {
+                let connected_count = self.status(*running_node)?.peers.iter().filter(|(_, is_up)| *is_up).count();
+                (connected_count + 1 == running.len()).then_some(())
+            });
         }
     }
 }

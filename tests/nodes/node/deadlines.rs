@@ -41,7 +41,7 @@ fn rest_of_line_arrives_after_timeout() -> io::Result<()> {
     cluster.append("grüße");
 
     let mut client = cluster.connect(1)?;
-    client.send_bytes(b"fault pause 14s\nlog from=2")?;
+    client.send_bytes(b"fault pause 12s\nlog from=2")?;
     assert_eq!(client.read_line()?, "ok fault");
     thread::sleep(LONG_PAUSE);
     client.send("1")?;

@@ -1,6 +1,7 @@
 //! Tests the log output of node processes: each line must match the node's role, elections must be logged with correct
 //! times, and repeated events must not flood the output.
 
+use std::process::Stdio;
 use std::time::Duration;
 
 use raft_lab::event::{Event, EventKind, Reason};
@@ -60,7 +61,14 @@ fn log_lines_match_node_role_in_required_scenarios() {
 
     append_via_followers(&cluster, "z");
     let mut command = clean_command(crate::common::binary_path("client"));
-    let output = command.args(["--cluster", &cluster.peer_list(), "split-vote"]).output().unwrap();
+    command.args(["--cluster", &cluster.peer_list(), "split-vote"]);
+    let split_vote = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // The command heals the candidates after the split vote. Start the next election without waiting for a timeout.
+    for candidate in [old_leader, follower] {
+        cluster.wait_for_log_lines(candidate, "heal: ", 1);
+    }
+    cluster.inject_fault(follower, "timeout").unwrap();
+    let output = split_vote.wait_with_output().unwrap();
     assert!(output.status.success(), "{output:?}");
     cluster.wait_for_equal_logs();
     cluster.assert_no_violations();

@@ -219,8 +219,11 @@ fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
 /// reconnect and stop their election timers. The test uses `VERY_SLOW_TIMERS`, so that no election starts before then.
 #[test]
 fn windows_live_scenario_detects_crashed_nodes() {
-    let cluster = TestCluster::start_with(3, &VERY_SLOW_TIMERS);
-    cluster.wait_for_leader();
+    // Elect no leader, because the scenario would wait for it to step down.
+    let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
+    (1..=3).for_each(|node| cluster.start_node(node));
+    cluster.wait_until_connected();
+
     let timers = ["--election-timeout-ms", VERY_SLOW_TIMERS[0].1, "--heartbeat-interval-ms", VERY_SLOW_TIMERS[1].1];
     ImitatedSystem::new("windows,slow-refusal")
         .run_client(&cluster, &[&["scenario", "--live", "crash-and-recovery"], &timers[..]].concat());

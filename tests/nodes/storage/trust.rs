@@ -4,7 +4,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 
 use raft_lab::text::plain;
 
@@ -149,19 +149,24 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
     cluster.assert_no_violations();
 }
 
+fn try_append(cluster: &TestCluster) -> Output {
+    client_harness::run_client(&[&cluster.peer_list()], &["--timeout", client_harness::GIVE_UP_TIMEOUT, "append", "x"])
+}
+
 #[test]
 #[cfg(unix)] // signals
-fn failed_append_lists_paused_and_untrusted_nodes() {
-    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+fn failed_append_lists_paused_nodes() {
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_until_all_nodes_trusted();
-    let try_append = |cluster: &TestCluster| {
-        client_harness::run_client(
-            &[&cluster.peer_list()],
-            &["--timeout", client_harness::GIVE_UP_TIMEOUT, "append", "x"],
-        )
-    };
+
     [2, 3].into_iter().for_each(|node| cluster.pause(node));
     client_harness::assert_gave_up(&try_append(&cluster), &["If node_2 and node_3 are paused, "]);
+}
+
+#[test]
+fn failed_append_lists_untrusted_and_stopped_nodes() {
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_until_all_nodes_trusted();
 
     [2, 3].into_iter().for_each(|node| cluster.kill(node));
     // node_2 returns with an empty disk, and node_3 stays down.
