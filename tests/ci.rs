@@ -71,7 +71,7 @@ fn wasm_target_is_required_with_full_flag() {
 }
 
 /// Creates a project with `.ci/run`, in which every program that a step calls reports one passed test. The exception is
-/// `.ci/library.py`, which exits with `library_exit_code`.
+/// `.ci/library.py`, which exits with `library_exit_code`. `cargo` also prints its limits.
 fn project_with_stubbed_steps(name: &str, library_exit_code: u8) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci steps {name}"));
     let _ = fs::remove_dir_all(&root);
@@ -85,6 +85,7 @@ fn project_with_stubbed_steps(name: &str, library_exit_code: u8) -> PathBuf {
         for path in .ci/{setup,lint} bin/{cargo,docker,git,python3,renice,shellcheck}; do
           stub "$path" 'echo "test result: ok. 1 passed; 0 failed"'
         done
+        echo 'echo "threads: ${RUST_TEST_THREADS:-not set}, open files: $(ulimit -n)"' >>bin/cargo
         stub bin/rustc 'echo /'
         stub .ci/library.py "exit $1"
         chmod +x .ci/* bin/*"#;
@@ -118,6 +119,14 @@ fn only_named_steps_and_what_they_need_are_run() {
     assert_eq!(steps_run(&root, &["format"]), ["format", "setup"]);
     assert_eq!(steps_run(&root, &["long tests", "docker"]), ["copy", "docker", "image", "long tests", "setup"]);
     assert_eq!(steps_run(&root, &["--full", "parts"]), ["copy", "parts", "setup"]);
+}
+
+/// The variable would override the number of threads in `.cargo/config.toml`, which users get.
+#[test]
+fn quick_tests_run_with_the_users_threads_under_the_file_limit_of_macos() {
+    let output = run_ci(&project_with_stubbed_steps("limits", 0), &["tests"]);
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(stdout.contains("\nthreads: not set, open files: 256\n"), "{stdout}");
 }
 
 #[test]
