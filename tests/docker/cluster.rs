@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 
 /// The Compose project name, which separates the tests' volumes from those of a developer's own cluster.
 pub const PROJECT: &str = "raft-lab-test";
+/// The file that Compose reads instead of `.env`, relative to the project root.
+const ENV_FILE: &str = "tests/docker/empty.env";
 pub const THREE_NODES: [&str; 3] = ["node_1", "node_2", "node_3"];
 pub const FIVE_NODES: [&str; 5] = ["node_1", "node_2", "node_3", "node_4", "node_5"];
 /// The host port of node 1's HTTP API. The other nodes use the following ports. The tests in `tests/nodes` may run at
@@ -84,7 +86,7 @@ pub fn compose_with_size(size: usize, arguments: &[&str]) -> Command {
 }
 
 /// Returns the command line that runs Compose. `COMPOSE` overrides it.
-fn compose_program() -> String {
+pub fn compose_program() -> String {
     env::var("COMPOSE").unwrap_or_else(|_| "docker compose".to_owned())
 }
 
@@ -95,6 +97,7 @@ pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
     let mut command = command_without_settings(compose_words.next().unwrap_or_default());
     command.args(compose_words);
     command.current_dir(env!("CARGO_MANIFEST_DIR")).args(["-p", PROJECT]);
+    command.arg("--env-file").arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(ENV_FILE));
     if size > 3 {
         command.args(["--profile", "five"]);
     }
@@ -106,7 +109,8 @@ pub fn compose_with_default_timers(size: usize, arguments: &[&str]) -> Command {
 
 /// Runs a shell command of the manual in `dir`. Its Compose commands act on the test cluster.
 pub fn run_manual_command(command: &str, dir: &str) -> String {
-    let compose = format!(r#"{} -p {PROJECT} -f "$PROJECT_ROOT/docker-compose.yml" "#, compose_program());
+    let files = format!(r#"-f "$PROJECT_ROOT/docker-compose.yml" --env-file "$PROJECT_ROOT/{ENV_FILE}""#);
+    let compose = format!("{} -p {PROJECT} {files} ", compose_program());
     let output = run_in_shell(&command.replace("docker compose ", &compose), dir);
     assert!(output.status.success(), "{command}: {output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
