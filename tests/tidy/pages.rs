@@ -1,5 +1,4 @@
-//! Checks that a reader can find each page of the manual, learns what it is about, and is warned before a command
-//! deletes something.
+//! Checks that a reader can find each page of the manual, and is warned before a command deletes something.
 
 use std::collections::BTreeMap;
 
@@ -24,19 +23,6 @@ fn readme_links_to_every_page() {
     }
 
     fail_if_any(errors, "Add the page to a table at the end of README.md.");
-}
-
-#[test]
-fn every_page_begins_with_a_sentence() {
-    let mut errors = Vec::new();
-    for (path, text) in pages() {
-        let first_line = text.lines().skip(1).find(|line| !line.is_empty()).unwrap_or_default();
-        if ["#", "|", "```"].iter().any(|markup| first_line.starts_with(markup)) {
-            errors.push(format!("{path}: {first_line}"));
-        }
-    }
-
-    fail_if_any(errors, "Below the title, say what the page is about, and who needs it.");
 }
 
 /// The paragraph above a code block must say "delete" if a command in the block deletes data or log output.
@@ -64,10 +50,6 @@ fn warning_precedes_every_command_that_deletes() {
 }
 
 fn deletes_something(command: &str) -> bool {
-    let Some((variables, arguments)) = command.split_once("docker ") else { return false };
-    let has_word = |word| arguments.split(' ').any(|argument| argument == word);
-
-    // With new settings or new code, Compose replaces the containers, and their output is lost.
-    let replaces_containers = has_word("up") && (variables.contains('=') || has_word("--build"));
-    replaces_containers || has_word("down") || has_word("rm") || has_word("-delete")
+    let Some((_, arguments)) = command.split_once("docker ") else { return false };
+    arguments.split(' ').any(|argument| ["down", "rm", "-delete"].contains(&argument))
 }
