@@ -1,6 +1,6 @@
 # Runs three or five nodes, a demo client, a container for your commands, and a web server. See README.md for usage.
 #
-# The settings below can be overridden for one run. In bash and zsh: PRE_VOTE=off docker compose up
+# The settings below can be set in the file .env, or for one run. In bash and zsh: PRE_VOTE=off docker compose up
 
 x-node: &node
   image: raft-lab

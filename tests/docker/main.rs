@@ -2,8 +2,9 @@
 //! for students' Python nodes. `.ci/run` runs them with `cargo test --test docker -- --ignored`.
 //!
 //! `cluster.rs` starts the cluster. `readme.rs` runs the commands of README.md, and `data.rs` those of
-//! client/docs/backup.md and client/docs/data.md. `image.rs` checks the build. Set `COMPOSE=docker-compose` to use
-//! Compose 1. Do not run the browser tests at the same time; `tests/nodes/page/mod.rs` says why.
+//! client/docs/backup.md and client/docs/data.md. `image.rs` checks the build, and `env_file.rs` the file `.env`. Set
+//! `COMPOSE=docker-compose` to use Compose 1. Do not run the browser tests at the same time;
+//! `tests/nodes/page/mod.rs` says why.
 //!
 //! Besides the nodes, Compose starts three containers. `client` runs a demo and exits, `web` serves HTTP, and `lab`
 //! stays up so that client commands can be executed in it.
@@ -13,6 +14,7 @@
 
 mod cluster;
 mod data;
+mod env_file;
 mod image;
 #[path = "../test_util/manual.rs"]
 mod manual;

@@ -125,7 +125,7 @@ fn commands_without_docker_append_a_string() {
 /// Follows the README's walk-through on a cluster without pre-vote and marks, and then removes the containers.
 pub fn walk_through_works_without_pre_vote(cluster: &ComposeCluster) {
     let mut compose_up = compose(command("PRE_VOTE=off "));
-    compose_up.env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
+    compose_up.env("MARKS", "off").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
     run_ok(compose_up.arg("-d"));
     assert!(run_readme_command("client append").starts_with("ok "));
     let old_leader = cluster.wait_until_settled(&THREE_NODES);

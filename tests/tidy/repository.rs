@@ -40,6 +40,19 @@ fn top_level_has_only_expected_files() {
     );
 }
 
+/// Scripts rely on the nodes' defaults. Nor may `.env` offer `MARKS=off`, because `client verify` can report no run
+/// without marks as FAIL.
+#[test]
+#[ignore = "needs git and a checkout"]
+fn env_file_changes_no_default_and_offers_only_pre_vote() {
+    // Read the file from git, because a student may have enabled the line.
+    let output = Command::new("git").args(["show", ":.env"]).current_dir(root()).output().expect("this test needs git");
+    let text = String::from_utf8_lossy(&output.stdout);
+
+    let settings = Vec::from_iter(text.lines().filter(|line| line.contains('=')));
+    assert_eq!(settings, ["#PRE_VOTE=off", "COMPOSE_MENU=false"], "{output:?}");
+}
+
 #[test]
 fn files_are_short() {
     let mut errors = Vec::new();
