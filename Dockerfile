@@ -1,6 +1,6 @@
 # One image for the nodes and the client. Once the two base images are pulled, the build needs no network access.
-# It does not require BuildKit.
-FROM rust:1.95-slim-bookworm AS build
+# It does not require BuildKit. The base images have their full names, because Podman does not assume Docker Hub.
+FROM docker.io/library/rust:1.95-slim-bookworm AS build
 WORKDIR /raft-lab
 # .dockerignore selects the files.
 COPY . .
@@ -9,7 +9,7 @@ COPY . .
 RUN cargo build --release --locked --offline --bin node \
  && cargo rustc --release --locked --offline --bin client -- -C opt-level=0 -C debug-assertions=off
 
-FROM debian:bookworm-slim
+FROM docker.io/library/debian:bookworm-slim
 # Create /data owned by `raft`: a new named volume inherits that owner.
 RUN useradd --uid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nologin raft \
  && install -d -o raft -g raft -m 750 /data

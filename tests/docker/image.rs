@@ -3,6 +3,18 @@
 use std::process::Command;
 
 use crate::cluster::{build_image, docker, run_ok};
+use crate::manual;
+
+/// Podman resolves a short name such as `rust` only if the system has an alias for it.
+#[test]
+fn base_images_have_full_names() {
+    for path in ["Dockerfile", "client/exam/Dockerfile"] {
+        let text = manual::read(path);
+        let images = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("FROM ")));
+        let are_full_names = images.iter().all(|image| image.starts_with("docker.io/library/"));
+        assert!(!images.is_empty() && are_full_names, "{path}: {images:?}");
+    }
+}
 
 /// Docker compiles again when a file that the build has copied changes. So the build must not copy the manual.
 #[test]
