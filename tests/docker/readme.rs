@@ -90,7 +90,8 @@ pub fn use_saved_run() {
 
 #[test]
 fn first_screen_runs_and_tests_the_project() {
-    assert_eq!(Vec::from_iter(readme_commands(FIRST_SCREEN_LINES)), ["docker compose up --build", "cargo test"]);
+    let expected = ["docker compose up --build", "cargo run --bin client -- cluster --http-base 12341", "cargo test"];
+    assert_eq!(Vec::from_iter(readme_commands(FIRST_SCREEN_LINES)), expected);
 }
 
 #[test]
