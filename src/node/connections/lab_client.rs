@@ -16,9 +16,10 @@ use crate::wire::client::{Answer, Request};
 use crate::wire::lines::Budget;
 use crate::wire::slots::Slot;
 
-/// The response to opening the port in a browser.
-const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log; help: open \
-                    the address that `docker compose up` or `client cluster` prints";
+/// The response to a request that is not an XML-RPC call, such as one from a browser, or one meant for the HTTP API.
+const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log (text/xml); \
+                    help: for the page and the HTTP API, use the address that `docker compose up`, `client cluster` \
+                    or `client web` prints";
 
 /// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
 /// number of client connections.
@@ -58,7 +59,10 @@ impl<'a> Service for LabClient<'a> {
             let error = HttpError { status: 405, why: HELP.to_string() };
             return Err(self.refuse(&error).with("Allow", "POST"));
         }
-        caller::check_content_type(head, "text/xml").map_err(|error| self.refuse(&error))?;
+        if let Err(error) = caller::check_content_type(head, "text/xml") {
+            // The error's own text says to change the header, which would not turn a JSON body into a call.
+            return Err(self.refuse(&HttpError { status: error.status, why: HELP.to_string() }));
+        }
 
         // All clients share one memory budget. The first bytes of each body do not count against it.
         let budget = &self.conn.budgets.line_memory;

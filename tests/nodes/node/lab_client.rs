@@ -143,11 +143,16 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         (http_post(xml_headers, "append \"x\"\n"), "200 fault: expected &lt;methodCall&gt;"),
         (http_post(xml_headers, &call_with_length(65_537)), "200 fault: expected a string of at most 65536 bytes"),
         (http_post(xml_headers, &call_with_length(1024 * 1024)), "413 "),
+        (
+            http_post("Host: localhost\r\nContent-Type: application/json", r#"{"type": "PUT", "value": ["Käse"]}"#),
+            "415 this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log (text/xml); \
+             help: for the page and the HTTP API, use the address",
+        ),
         // A malicious web page could make a browser send the following requests: cross-origin posts, a request after
         // DNS rebinding, and a CORS preflight.
         (
             http_post("Host: localhost\r\nContent-Type: text/plain", &append_call_xml("x")),
-            "415 Content-Type: expected text/xml",
+            "415 this port serves no web page, only",
         ),
         (http_post("Host: localhost", &append_call_xml("x")), "415 "),
         (
