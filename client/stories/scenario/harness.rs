@@ -297,10 +297,16 @@ impl Harness {
 
     /// Waits until every running node's last leader contact is older than `duration`. For a follower, this is the last
     /// message from a leader. For a leader, it is the last reply from a majority.
+    ///
+    /// Call this with the timers paused. Another client's reads still cause heartbeats, so the silence may never come.
+    /// In that case, this returns shortly after `duration`.
     pub fn wait_for_leader_silence(&mut self, duration: Duration) -> ScenarioResult {
         let description = format!("{} s without a message from a leader", duration.as_secs_f64());
         let has_recent_contact = |status: &NodeStatus| status.heard.is_some_and(|elapsed| elapsed <= duration);
-        self.wait_until_statuses(&description, |statuses| !statuses.iter().any(has_recent_contact))
+        let give_up_at = Instant::now() + duration + SETTLE_TIME;
+        self.wait_until_statuses(&description, |statuses| {
+            Instant::now() > give_up_at || !statuses.iter().any(has_recent_contact)
+        })
     }
 
     /// Waits until all running nodes are in the same term, follow the leader if there is one, and have all entries. If

@@ -130,6 +130,9 @@ impl Interpreter<'_> {
     fn restart_leader(&mut self, leader: NodeId) -> ScenarioResult {
         let announcement = format!("A story begins without a leader. {leader} does not step down, so it is restarted.");
         self.harness.narrator.print_paragraph(&announcement)?;
+        if self.harness.check_quorum_timeout.is_some() {
+            self.harness.narrator.print_paragraph("Another client may be reading. Stop it if the story fails.")?;
+        }
 
         self.harness.kill(&[leader])?;
         self.harness.restart(&[leader])?;

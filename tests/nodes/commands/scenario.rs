@@ -5,12 +5,13 @@
 //! 1`, and assertions such as `see …` and `never …`. A *scenario* is a built-in story.
 
 use std::fs;
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Output, Stdio};
 
 use crate::common::{
-    SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, client_harness, shorten_client_path, unescape_paths,
+    KillOnDrop, SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, client_harness, shorten_client_path,
+    unescape_paths,
 };
 
 /// The scenarios, in order. Users' shell scripts select them by name or number, so names and order must not change.
@@ -181,8 +182,29 @@ fn scenario_restarts_leader_that_cannot_step_down() {
         "{}",
         combined_output(&output)
     );
+    assert!(!combined_output(&output).contains("Another client"), "{}", combined_output(&output));
     cluster.flush_log_lines();
     assert_eq!(cluster.log_lines_with(leader, " START ").len(), 2);
+}
+
+/// Each linearizable read makes the leader send heartbeats, even while its timers are paused. So it never steps down.
+#[test]
+fn scenario_runs_while_another_client_reads() {
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    cluster.append("grüße");
+    let mut follow = client_harness::client_command(&[&cluster.peer_list()], &["log", "--follow"]);
+    let mut reader = KillOnDrop(follow.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
+    let mut first_line = String::new();
+    BufReader::new(reader.stdout.as_mut().unwrap()).read_line(&mut first_line).unwrap();
+    assert!(first_line.contains("grüße"), "{first_line}");
+
+    let arguments = ["--cluster", &cluster.peer_list(), "scenario", "-"];
+    let output =
+        run_client(&[&arguments[..], &SLOW_TIMER_FLAGS].concat(), b"lab 3\ntimer 1\ndeliver\nsee 1: LEADER STATE\n");
+    let text = combined_output(&output);
+    assert!(output.status.success(), "{text}");
+    // On a busy machine, the reader may pause long enough for the leader to step down.
+    assert_eq!(text.contains("so it is restarted"), text.contains("Another client may be reading"), "{text}");
 }
 
 #[test]
