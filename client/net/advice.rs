@@ -127,7 +127,9 @@ pub fn majority_help(options: &Options, unreachable: &UnreachableNodes, statuses
     sentences.join(". ")
 }
 
-/// Returns the `help:` line if the list of addresses does not fit the cluster. It says nothing about a majority.
+/// Returns the `help:` line if the list of addresses does not fit the cluster. Such a list does not cause the failure,
+/// but the client cannot tell from it whether a majority is running. `client heal` is not suggested, because it would
+/// reach only the listed nodes.
 fn size_mismatch_help(
     options: &Options,
     mismatch: SizeMismatch,
@@ -135,18 +137,17 @@ fn size_mismatch_help(
     statuses: &[&NodeStatus],
 ) -> String {
     if options.audience == Audience::Http {
-        return format!("help: {mismatch}; see GET /admin/cluster");
+        return format!("{MAJORITY_HELP}. {mismatch}; see GET /admin/cluster");
     }
     if let Some(help) = data_loss_help(options, statuses) {
         return format!("{help}. {mismatch}");
     }
 
-    let mut sentences = vec![format!("help: {mismatch}")];
+    let mut sentences = vec![format!("{MAJORITY_HELP}. {mismatch}")];
     // If the list is too long, an unreachable node may not exist.
     if mismatch.lacks_addresses() {
         sentences.extend(unreachable.recovery_hint(options.runner()));
     }
-    sentences.push(heal_hint(options));
     sentences.join(". ")
 }
 

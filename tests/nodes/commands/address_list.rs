@@ -53,13 +53,16 @@ fn commands_report_a_list_that_does_not_fit_the_cluster() {
 }
 
 #[test]
-fn timeout_with_a_short_list_is_not_blamed_on_the_majority() {
+fn timeout_with_a_short_list_names_the_majority_before_the_list() {
     let status = FOLLOWER_STATUS.replace("leader=node_1", "leader=none").replace("size=3", "size=5");
     let node = MockNode::with_status(&status, |_| reply_line("error no-leader"));
 
     let addresses = [&*unused_address(), &node.address, &unused_address()];
     for output in run_until_timeout(&addresses, &[&["append", "ü"]]) {
-        assert_list_is_blamed(&output, 1, "\nhelp: CLUSTER lists 3 of 5 nodes");
+        let help = "\nhelp: a majority of the nodes must be running and connected. CLUSTER lists 3 of 5 nodes";
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(utf8(&output.stderr).contains(help), "{output:?}");
+        assert!(!utf8(&output.stderr).contains("heal"), "it would not reach node_4 and node_5: {output:?}");
         assert!(utf8(&output.stderr).contains("If node_1 and node_3 are stopped"), "{output:?}");
     }
 }
