@@ -13,7 +13,7 @@ use raft_lab::wire::fault::{CutDirection, Fault};
 use crate::net::connection::{Connection, local_error};
 use crate::net::status::{SizeMismatch, poll_node};
 use crate::os::thread::start_thread;
-use crate::terminal::options::{Audience, Options, parse_integer};
+use crate::terminal::options::{Arguments, Audience, Options, parse_integer};
 use crate::terminal::output::Failure;
 
 /// Parses a node name: `2` or `node_2`. `command` is the prefix of the error message. For a node that the list
@@ -28,6 +28,12 @@ pub fn parse_node(options: &Options, command: &str, word: &str) -> Result<NodeId
     }
 
     parse_integer(command, number, 1, options.cluster.size()).map(NodeId)
+}
+
+/// Returns the node selected by `--node N`, if that flag is given.
+pub fn selected_node(options: &Options, arguments: &Arguments) -> Result<Option<NodeId>, Failure> {
+    let Some(word) = arguments.value("--node") else { return Ok(None) };
+    parse_node(options, "--node", word).map(Some)
 }
 
 /// Asks the cluster for its size. An argument may be right for the cluster, and wrong only for the list of addresses.

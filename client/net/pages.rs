@@ -19,6 +19,7 @@ use raft_lab::types::{LOG_KEY, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
 use crate::net::connection::Connection;
+use crate::net::faults::selected_node;
 use crate::net::leader::ClusterConnection;
 use crate::net::local_copy;
 use crate::net::status::{DEFAULT_ELECTION_TIMEOUT, query_election_timeout};
@@ -134,7 +135,7 @@ pub struct PageReader {
 impl PageReader {
     /// Creates a reader that reads from the leader, unless the arguments contain `--stale` or `--node`.
     pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
-        let target = match options.selected_node(arguments)? {
+        let target = match selected_node(options, arguments)? {
             Some(node) => Target::One(node),
             None if arguments.has("--stale") => Target::Anybody,
             None => Target::Leader,

@@ -21,6 +21,7 @@ use raft_lab::types::field::client_id;
 use raft_lab::types::{ClientId, EntryId, Index, Session};
 use raft_lab::wire::client::{Answer, ErrorCode};
 
+use crate::net::faults::selected_node;
 use crate::net::leader::ClusterConnection;
 use crate::net::write_errors;
 use crate::terminal::options::{Arguments, Options};
@@ -62,7 +63,7 @@ impl Writer {
 
     /// Creates a writer that sends to the leader, or only to node N if the arguments contain `--node N`.
     pub fn from_arguments(options: &Options, arguments: &Arguments) -> Result<Writer, Failure> {
-        let target = match options.selected_node(arguments)? {
+        let target = match selected_node(options, arguments)? {
             Some(node) => Target::OneAsLeader(node),
             None => Target::Leader,
         };

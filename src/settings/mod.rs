@@ -30,6 +30,7 @@ use crate::settings::raw::RawValues;
 use crate::settings::table::{SETTINGS, STOP_WITH_STDIN};
 use crate::text::{number, str_enum};
 use crate::types::NodeId;
+use crate::types::field::named_node;
 
 #[doc(hidden)]
 pub use raw::MAX_VALUE_BYTES;
@@ -254,8 +255,8 @@ fn resolve_cluster(values: &RawValues) -> Result<Cluster, String> {
 /// Returns the node's own id, which has no default.
 fn resolve_id(values: &RawValues, cluster_size: u64) -> Result<NodeId, String> {
     let expected = format!("expected a number from 1 to {cluster_size} (the cluster size)");
-    let parse_id = |value: &str| match number(value) {
-        Some(id) if (1..=cluster_size).contains(&id) => Ok(NodeId(id)),
+    let parse_id = |value: &str| match named_node(value) {
+        Some(node) if node.0 <= cluster_size => Ok(node),
         _ => Err(format!("{expected}, got {}", quote_input(value))),
     };
 

@@ -27,6 +27,15 @@ fn defaults_match_the_lab() {
 }
 
 #[test]
+fn node_can_be_given_by_name() {
+    let settings = parse_settings(&["node_2", "--peers", "node_2=b:2,1=a:1"], &[]);
+    assert_eq!((settings.id, settings.cluster), (NodeId(2), Cluster::parse("a:1,b:2").unwrap()));
+
+    let error = parse(&["--id", "node_4"], &[]).unwrap_err();
+    assert!(error.contains("expected a number from 1 to 3"), "{error}");
+}
+
+#[test]
 fn flags_override_variables_and_empty_variables_are_unset() {
     let environment = [("NODE_ID", "1"), ("CLUSTER_SIZE", "5"), ("PRE_VOTE", "off"), ("PEERS", ""), ("COLOR", "never")];
     let settings = parse_settings(&["--id=4", "--color", "always", "--faults=on", "--stop-with-stdin"], &environment);

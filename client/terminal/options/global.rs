@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::types::NodeId;
 
-use super::arguments::Arguments;
-use crate::terminal::output::Failure;
 use crate::terminal::runner::{self, Runner};
 
 /// The default value of `--timeout`.
@@ -41,11 +38,5 @@ impl Options {
     /// `docker exec lab client status`.
     pub fn client_command(&self, command: &str) -> String {
         runner::client_command(&self.cluster, command)
-    }
-
-    /// Returns the node selected by `--node N`, if that flag is given.
-    pub fn selected_node(&self, arguments: &Arguments) -> Result<Option<NodeId>, Failure> {
-        let node_number = arguments.number("--node", 1, self.cluster.size())?;
-        Ok(node_number.map(NodeId))
     }
 }

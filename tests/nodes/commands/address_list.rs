@@ -41,6 +41,7 @@ fn commands_report_a_list_that_does_not_fit_the_cluster() {
         ("partition 3,4 1,2,5", 2),
         ("partition 1,2,3", 2),
         ("fault 5 crash", 2),
+        ("log --node node_5", 2),
         ("scenario --live figure8", 2),
         ("partition 1", 0),
         ("heal", 0),

@@ -25,6 +25,7 @@ mod setup_mistakes;
 mod slow_link;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;
+mod typed_words;
 #[cfg(unix)]
 mod user_text;
 mod verify;

@@ -320,7 +320,7 @@ fn write_with_node_flag_goes_only_to_that_node() {
     assert_success(&run_client(&addresses, &["--node", "1", "append", "y"]), "ok 3@1 \"y\"\n");
     assert_failure(&run_client(&addresses, &["--stale", "append", "y"]), 2, &["unknown option \"--stale\" for append"]);
     assert_failure(
-        &run_client(&addresses, &["append", "x", "--node", "3"]),
+        &run_client(&addresses, &["append", "x", "--node", "0"]),
         2,
         &["--node: expected a number from 1 to 2"],
     );
