@@ -1,4 +1,4 @@
-//! The error messages for an unknown command or flag. They suggest what the user may have meant:
+//! The messages for an unknown command, or an unknown or mistyped flag. They suggest what the user may have meant:
 //!
 //! ```text
 //! unknown command "stauts"; did you mean status?
@@ -16,6 +16,10 @@ use crate::terminal::shell::quote_word;
 /// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
 /// do not list them.
 pub const OBSOLETE_FLAGS: [&str; 3] = ["--jobs", "--real-time", "--delay"];
+
+/// The hyphen-minus, and what word processors and PDF files put in its place: the hyphens U+2010 and U+2011, the figure
+/// dash, the en dash, the em dash and the minus sign.
+const DASHES: [char; 7] = ['-', '\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2212}'];
 
 /// The node that a hint names if the user has named none.
 const EXAMPLE_NODE: NodeId = NodeId(3);
@@ -77,6 +81,16 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, word: &str) -> Str
         message += &format!(". To pass the text {word:?}, write `-- {}`", quote_word(word));
     }
     message
+}
+
+/// Returns a warning if the positional argument `word` is a flag of `command` with the wrong dash, such as `-key`. It is
+/// not an error, because a script may append just that string.
+pub(super) fn wrong_dash_warning(command: &Command, word: &str) -> Option<String> {
+    let without_dashes = word.strip_prefix(DASHES)?.trim_start_matches(DASHES);
+    let name = without_dashes.split('=').next()?;
+
+    let (flag, _) = accepted_flags(&[command]).into_iter().find(|(flag, _)| flag.strip_prefix("--") == Some(name))?;
+    Some(format!("warning: {word:?} is taken as an argument, not as an option; did you mean {flag}?\n"))
 }
 
 /// Suggests which of `known_flags` to use instead of `unknown_flag`. A [`Flag`] is a pair of a name and the placeholder
