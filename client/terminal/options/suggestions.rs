@@ -32,6 +32,8 @@ pub(super) fn unknown_command_message(commands: &[&Command], word: &str, next_wo
         return format!("{problem}; {hint}");
     }
 
+    // By spelling, `set` is nearest to `get`, which writes nothing.
+    let word = if word == "set" { "put" } else { word };
     let command_names = commands.iter().map(|command| command.name());
     match nearest(word, command_names) {
         Some(name) => format!("{problem}; did you mean {name}?"),

@@ -343,7 +343,9 @@ fn write_and_read_are_aliases_of_put_and_get() {
 fn mistyped_command_gets_suggestion() {
     let node = mock_leader();
     let addresses = [node.address.as_str()];
-    for (typo, suggestion) in [("stauts", "status"), ("apend", "append"), ("colums", "columns"), ("veryfy", "verify")] {
+    for (typo, suggestion) in
+        [("stauts", "status"), ("apend", "append"), ("colums", "columns"), ("veryfy", "verify"), ("set", "put")]
+    {
         assert_failure(
             &run_client(&addresses, &[typo]),
             2,
