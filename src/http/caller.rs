@@ -76,8 +76,8 @@ fn check_origin(head: &Head) -> Result<(), HttpError> {
         let is_this_server = origin.eq_ignore_ascii_case(&http_origin) || origin.eq_ignore_ascii_case(&https_origin);
         if !is_this_server {
             let reason = format!(
-                "requests from Origin {} are not allowed, expected {http_origin}; help: a proxy must forward the Host \
-                 header",
+                "requests from Origin {} are not allowed, expected {http_origin}; help: if there is a proxy, it must \
+                 forward the Host header",
                 shorten(origin)
             );
             return reject(403, reason);

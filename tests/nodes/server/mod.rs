@@ -155,8 +155,16 @@ fn each_port_serves_its_node_and_validates_requests() {
         ("POST", "/admin/status", "GET, HEAD"),
     ] {
         let response = web.request(1, method, path, &[("Content-Type", "application/json")], "{}").expect_status(405);
-        assert_eq!(response.body.contains("help: POST"), method == "PUT", "{}", response.body);
+        assert_eq!(response.error(), format!("{path:?} takes {allowed_methods}, not {method}"));
         assert_eq!(response.header("Allow").as_deref(), Some(allowed_methods));
+    }
+    // These errors must not lead to a write to the key `a/`, or to one that only the leader's port accepts.
+    for (path, expected) in [
+        ("/keys/a/", "; expected /, /keys, /keys/KEY, "),
+        ("/keys/a?consistency=local", "expected nothing or only=node"),
+    ] {
+        let error = web.post(1, path, &put_many_values(1)).error();
+        assert!(error.contains(expected), "{error}");
     }
     web.get(1, "/keys/a?consistency=linearizable").expect_status(404);
     web.post(1, "/keys/a", &put_many_values(1024)).expect_status(204);
