@@ -11,7 +11,6 @@ use raft_lab::types::NodeId;
 
 use super::command::{Command, GLOBAL_FLAGS, accepted_flags};
 use crate::terminal::runner::Runner;
-use crate::terminal::shell::quote_word;
 
 /// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
 /// do not list them.
@@ -75,14 +74,7 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, word: &str) -> Str
     };
 
     let suggestion = suggest_flag(flag, accepted_flags(&[command]));
-    let mut message = format!("unknown option {flag:?} for {}; {suggestion}", command.name());
-
-    // If the usage line is like `append TEXT…`, the user may have meant a text that happens to start with `--`.
-    let takes_text = command.usage.contains("TEXT") || command.usage.contains("KEY");
-    if takes_text {
-        message += &format!(". To pass the text {word:?}, write `-- {}`", quote_word(word));
-    }
-    message
+    format!("unknown option {flag:?} for {}; {suggestion}", command.name())
 }
 
 /// Returns a warning if the positional argument `word` is a flag of `command` with the wrong dash, such as `-key`. It is

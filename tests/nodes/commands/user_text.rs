@@ -42,8 +42,10 @@ fn control_characters_are_printed_as_escapes() {
     }
 }
 
+/// Advice to write `-- --keys` would commit the mistyped option and its value as strings.
 #[test]
-fn text_that_looks_like_option_is_suggested_whole_and_quoted() {
-    let output = client_command(&[&unused_address()], &["append", "--größe=$HOME; ls"]).output().unwrap();
-    assert!(utf8(&output.stderr).contains("write `-- '--größe=$HOME; ls'`"), "{output:?}");
+fn mistyped_option_is_not_offered_as_text() {
+    let output = client_command(&[&unused_address()], &["append", "--keys", "größe", "x"]).output().unwrap();
+    let expected = "unknown option \"--keys\" for append; did you mean --key? (see client append --help)\n";
+    assert!(utf8(&output.stderr).ends_with(expected), "{output:?}");
 }
