@@ -279,14 +279,14 @@ mod tests {
     #[test]
     fn lifecycle_verb_error_suggests_docker_and_console_commands() {
         for (args, expected) in [
-            (&["stop", "2"][..], "`docker container stop node_2`, or type `stop 2`"),
-            (&["kill", "node_1"], "`docker container stop node_1`, or type `stop 1`"),
-            (&["start"], "`docker container start node_3`, or type `start 3`"),
+            (&["stop", "2"][..], "stop node_2, run `docker container stop node_2`, or type `stop 2`"),
+            (&["kill", "node_1"], "stop node_1, run `docker container stop node_1`, or type `stop 1`"),
+            (&["start"], "start node_3, run `docker container start node_3`, or type `start 3`"),
         ] {
             let error = parse_args(args).err().unwrap_or_default();
             assert_eq!(
                 error,
-                format!("unknown command {:?}; run {expected} in the terminal of `client cluster`", args[0])
+                format!("unknown command {:?}; to {expected} in the terminal of `client cluster`", args[0])
             );
         }
     }

@@ -31,8 +31,13 @@ pub(super) fn unknown_command_message(commands: &[&Command], word: &str, next_wo
         return format!("{problem}; {hint}");
     }
 
-    // By spelling, `set` is nearest to `get`, which writes nothing.
-    let word = if word == "set" { "put" } else { word };
+    // By spelling, `set` is nearest to `get`, and the other words to `put`, which would replace a list.
+    let word = match word {
+        "set" => "put",
+        "push" | "post" => "append",
+        "cut" => "fault",
+        _ => word,
+    };
     let command_names = commands.iter().map(|command| command.name());
     match nearest(word, command_names) {
         Some(name) => format!("{problem}; did you mean {name}?"),
@@ -44,7 +49,7 @@ pub(super) fn unknown_command_message(commands: &[&Command], word: &str, next_wo
 /// started the nodes. For `client kill 2`, the hint is:
 ///
 /// ```text
-/// run `docker container stop node_2`, or type `stop 2` in the terminal of `client cluster`
+/// to stop node_2, run `docker container stop node_2`, or type `stop 2` in the terminal of `client cluster`
 /// ```
 fn start_or_stop_hint(word: &str, next_word: Option<&String>) -> Option<String> {
     let verb = match word {
@@ -56,7 +61,7 @@ fn start_or_stop_hint(word: &str, next_word: Option<&String>) -> Option<String> 
 
     let docker_hint = Runner::Compose.action_hint(verb, &[node]);
     let console_hint = Runner::ClientCluster.action_hint(verb, &[node]);
-    Some(format!("{docker_hint}, or {console_hint}"))
+    Some(format!("to {verb} {node}, {docker_hint}, or {console_hint}"))
 }
 
 /// Parses `2` or `node_2`.

@@ -343,15 +343,22 @@ fn write_and_read_are_aliases_of_put_and_get() {
 fn mistyped_command_gets_suggestion() {
     let node = mock_leader();
     let addresses = [node.address.as_str()];
-    for (typo, suggestion) in
-        [("stauts", "status"), ("apend", "append"), ("colums", "columns"), ("veryfy", "verify"), ("set", "put")]
-    {
+    for (typo, suggestion) in [
+        ("stauts", "status"),
+        ("apend", "append"),
+        ("colums", "columns"),
+        ("veryfy", "verify"),
+        ("set", "put"),
+        ("push", "append"),
+        ("cut", "fault"),
+    ] {
         assert_failure(
             &run_client(&addresses, &[typo]),
             2,
             &[&format!("unknown command {typo:?}; did you mean {suggestion}?")],
         );
     }
+    assert_failure(&run_client(&[], &["cluster", "--http-port", "12341"]), 2, &["did you mean --http-base?"]);
 }
 
 #[test]
