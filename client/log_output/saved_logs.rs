@@ -15,10 +15,8 @@ use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 
-/// The command that checks the log output of a running cluster.
-const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client verify -";
-/// The command that saves the log output of a running cluster to a file.
-const SAVE_COMMAND: &str = "docker compose logs | docker compose run --rm -T client columns --raw - > run.log";
+/// The advice for input without log lines. It gives no command: without containers, that would empty a saved `run.log`.
+const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verify.md";
 /// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
 /// the image, which keeps the command's output out of `docker compose up`.
 const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
@@ -75,25 +73,22 @@ fn to_failure(error: Unreadable) -> Failure {
 
 /// Formats the error for input that has no valid log lines, and suggests a fix.
 pub fn no_lines_error(logs: &Logs) -> String {
-    let advice = format!("save the log output with `{SAVE_COMMAND}`");
-
     // `run_on` locates text whose newlines were lost.
     if let Some(place) = logs.run_on {
         let location = logs.format_place(place);
-        return format!("{location} has no newlines, and no marks that show where the lines end; {advice}");
+        return format!("{location} has no newlines, and no marks that show where the lines end; {SAVE_HINT}");
     }
 
     // `holes` locates missing or damaged lines.
     if let Some(hole) = logs.holes.first() {
         let first_bad_line = logs.format_place(hole.place());
-        return format!("no line has the format of a log line; the first is at {first_bad_line}; {advice}");
+        return format!("no line has the format of a log line; the first is at {first_bad_line}; {SAVE_HINT}");
     }
 
     let file_names = logs.files.join(", ");
     format!(
-        "{file_names} contains no log lines. Save the log output with `{SAVE_COMMAND}`, or check it with \
-         `{CHECK_COMMAND}`. Do this before you run `docker compose down` or restart with new settings: both \
-         discard the output"
+        "{file_names} contains no log lines. `docker compose down` and a start with new settings both discard the \
+         output; {SAVE_HINT}"
     )
 }
 

@@ -309,9 +309,9 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["/nowhere/at/all"], "", "cannot read /nowhere/at/all: "),
         (&["/"], "", "/ is a directory"),
         (&["-", "-"], "", "- is given twice"),
-        (&["-"], "", "(stdin) contains no log lines. Save the log output with"),
+        (&["-"], "", "(stdin) contains no log lines. `docker compose down` and a start with new settings both discard"),
         // docker-compose prints this when there is no container.
-        (&["-"], "Attaching to \n", "before you run `docker compose down`"),
+        (&["-"], "Attaching to \n", "the output; see \"How to save the log output\""),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
         (&["-"], "GIF89a", "an image"),
