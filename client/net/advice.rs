@@ -188,7 +188,8 @@ fn nodes_where(statuses: &[&NodeStatus], has_problem: fn(&NodeStatus) -> bool) -
 fn stopped_majority_help(runner: Runner, stopped: &[NodeId], cluster_size: usize) -> String {
     if stopped.len() == cluster_size {
         let how_to_start = match runner {
-            Runner::Compose => "If the cluster is stopped, run `docker compose up -d`",
+            // A plain `up` replaces containers that were started with other settings, which deletes their output.
+            Runner::Compose => "If the cluster is stopped, run `docker compose up -d --no-recreate`",
             Runner::ClientCluster => "Run `client cluster`; if it is already running, type `start N` in its terminal",
             Runner::Local | Runner::Other => "Check the addresses, or start the nodes",
         };
@@ -298,7 +299,7 @@ mod tests {
                 .ends_with("node_4 and node_5 are stopped, run `docker container start node_1 node_2 node_4 node_5`")
         );
         assert!(help(2, &[1]).ends_with("If node_1 is stopped, run `docker container start node_1`"));
-        assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d`"));
+        assert!(help(3, &[1, 2, 3]).ends_with("If the cluster is stopped, run `docker compose up -d --no-recreate`"));
         for stopped in [&[][..], &[3]] {
             assert!(help(3, stopped).ends_with("run `docker exec lab client heal`"), "{stopped:?}");
         }
