@@ -211,7 +211,7 @@ impl PageReader {
         let can_suggest_stale = !self.reads_local_copy && self.connection.options.audience == Audience::Terminal;
         match failure {
             Failure::Failed(message) if can_suggest_stale => {
-                Failure::Failed(format!("{message}. To read without a majority, use --stale"))
+                Failure::Failed(format!("{message}. If a node is running, --stale reads its local copy"))
             }
             other => other,
         }

@@ -176,7 +176,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
     let (node_1_dir, new_dir) = (cluster.data_dir(1), cluster.data_dir(9));
     for (id, peers, listen, dir, expected_parts) in [
         ("1", &three_peers, &free_address, &node_1_dir, &["node_1: ", "in use by another node", "--data-dir"][..]),
-        ("1", &three_peers, &busy_address, &new_dir, &["cannot listen on", &busy_address, "--listen"]),
+        ("1", &three_peers, &busy_address, &new_dir, &["cannot listen on", &busy_address, "--listen or --peers"]),
         (
             "2",
             &three_peers,
@@ -184,7 +184,13 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
             &node_1_dir,
             &["belongs to node_1 of 3", "this is node_2 of 3", "--id 1", "--data-dir", "another, empty one"],
         ),
-        ("1", &five_peers, &free_address, &node_1_dir, &["node_1 of 3", "node_1 of 5", "--cluster-size 3"]),
+        (
+            "1",
+            &five_peers,
+            &free_address,
+            &node_1_dir,
+            &["node_1 of 3", "node_1 of 5", "--cluster-size 3", "To delete all strings instead"],
+        ),
         #[cfg(target_os = "linux")]
         (
             "1",
