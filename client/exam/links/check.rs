@@ -367,6 +367,17 @@ mod tests {
         ]);
     }
 
+    /// Moodle's export removes the `<br>` between two links.
+    #[test]
+    fn links_without_separator_count_as_two() {
+        let solved = solution_link(&format!("# http://ü.example, https\n{BEST_MOVES}"));
+        for address in ["http://127.0.0.1:8080/", "https://uni.example/play.html", "file:///home/zoë/play.html"] {
+            let unsolved = solution_link("timer 2").replace("http://127.0.0.1:8080/", address);
+            let rows = result_lines(&format!("Zoë,{solved}{unsolved}"));
+            assert_eq!(rows, ["Zoë: reached with 3 moves, the fewest", "Zoë: not reached; 1 move so far"], "{address}");
+        }
+    }
+
     #[test]
     fn quoted_cell_may_contain_line_breaks() {
         assert_names(&[

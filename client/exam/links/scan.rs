@@ -95,6 +95,11 @@ fn read_fragment(text: &str) -> (String, &str) {
             break;
         }
 
+        // Moodle's export removes the line break between two links. An encoded story never contains `/`.
+        if ["http://", "https://", "file://"].iter().any(|scheme| rest.starts_with(scheme)) {
+            break;
+        }
+
         let may_be_legacy = !fragment.starts_with(STORY_PREFIX);
         if is_fragment_char(c) || (may_be_legacy && LEGACY_FRAGMENT_CHARS.contains(c)) {
             fragment.push(c);
