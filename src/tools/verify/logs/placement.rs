@@ -133,8 +133,8 @@ fn place_verified(lines: &[ParsedLine]) -> Placements {
     Placements { by_line, marked_process_count: processes.len(), duplicate_count }
 }
 
-/// Returns one list of lines for each process ID, in the order in which the IDs first appear. Each list is sorted by
-/// sequence number. Leaves out the lines that have no mark or are not valid events.
+/// Returns one list of lines for each process ID, in the order of their first lines in the files. Each list is sorted
+/// by sequence number. Leaves out the lines that have no mark or are not valid events.
 fn group_by_process_id(lines: &[ParsedLine]) -> Vec<Vec<MarkedLine>> {
     let mut lines_by_id: HashMap<(NodeId, RunId), Vec<MarkedLine>> = HashMap::new();
     for (index, line) in lines.iter().enumerate() {
@@ -148,7 +148,7 @@ fn group_by_process_id(lines: &[ParsedLine]) -> Vec<Vec<MarkedLine>> {
     for process in &mut processes {
         process.sort_by_key(|line| (line.mark.number, line.index));
     }
-    processes.sort_by_key(|process| process.iter().map(|line| line.index).min());
+    processes.sort_by_key(|process| (lines[process[0].index].place, process[0].index));
     processes
 }
 

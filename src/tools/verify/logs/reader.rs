@@ -60,8 +60,8 @@ pub struct LogReader {
     pending: Option<PendingLine>,
     /// The width of the longest line so far, as a guess at the terminal width.
     max_line_width: usize,
-    /// The unmarked lines from the `lab` container, which repeats the lines of restarted nodes. Compose may print these
-    /// copies before a node's earlier lines. Only its position orders an unmarked line, so the copies are parsed last.
+    /// The lines from the `lab` container, which repeats the lines of restarted nodes. Compose may print these copies
+    /// before or after the node's own lines. They are parsed last, so that the node's own lines determine the order.
     lab_container_lines: Vec<(FilePlace, String)>,
 
     // What has been read from all files.
@@ -240,7 +240,11 @@ impl LogReader {
     fn finish_file(&mut self) {
         self.abandon_pending();
         for (place, text) in std::mem::take(&mut self.lab_container_lines) {
-            self.parse_unmarked(place, &text);
+            if Mark::split(&text).is_some() {
+                self.parse_marked(place, &text);
+            } else {
+                self.parse_unmarked(place, &text);
+            }
         }
     }
 }
@@ -309,10 +313,14 @@ impl LogReader {
             return;
         }
 
-        let place = pending.place;
+        let PendingLine { place, is_from_lab_container, .. } = *pending;
         self.pending = None;
-        for candidate in &candidates {
-            self.parse_marked(place, candidate);
+        for candidate in candidates {
+            if is_from_lab_container {
+                self.lab_container_lines.push((place, candidate));
+            } else {
+                self.parse_marked(place, &candidate);
+            }
         }
     }
 

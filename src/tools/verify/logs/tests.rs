@@ -54,6 +54,86 @@ fn unmarked_copies_from_the_lab_container_do_not_affect_the_order() {
     }
 }
 
+/// Returns the marked lines of a process of `node` that starts at `time`, such as `12:00`. It connects to node_1 or
+/// node_2, whose disk is `peer_disk`.
+fn process_lines(node: u64, time: &str, disk: u64, peer_disk: u64) -> Vec<String> {
+    let peer = if node == 1 { 2 } else { 1 };
+    let head = |second: u64| format!("{time}:0{second}.000 node_{node} t1  FOLLOWER ");
+    with_marks(&[
+        &format!("{} START      node_{node} of 3, settings, new disk {disk:016x}", head(0)),
+        &format!("{} PEER       node_{peer} connected: node_{peer}:1234, disk {peer_disk:016x}", head(1)),
+        &format!("{} CLIENT     not understood: \"世界\"", head(2)),
+    ])
+}
+
+fn with_prefix(container: &str, lines: &[String]) -> String {
+    lines.iter().map(|line| format!("{container:7} | {line}\n")).collect()
+}
+
+fn saved_text(input: &str) -> String {
+    let mut reader = LogReader::keeping_text();
+    assert!(reader.read("x", input.as_bytes()).is_ok());
+    reader.finish_with_text().1
+}
+
+/// Asserts that all 24 orders of the containers give the same saved run, in which node_3 has the `expected` lines.
+fn assert_saved_in_any_order(node_3: &[String], lab: &[String], expected: &[String]) {
+    let containers = [
+        with_prefix("node_1", &process_lines(1, "11:00", 1, 2)),
+        with_prefix("node_2", &process_lines(2, "11:00", 2, 1)),
+        with_prefix("node_3", node_3),
+        with_prefix("lab", lab),
+    ];
+    let first_saved = saved_text(&containers.concat());
+    assert_eq!(Vec::from_iter(first_saved.lines().filter(|line| line.contains(" node_3 t"))), expected);
+
+    for number in 0..24 {
+        let mut remaining = containers.to_vec();
+        let input = [number % 4, number / 4 % 3, number / 12, 0].map(|index| remaining.remove(index)).concat();
+        assert_eq!(saved_text(&input), first_saved, "{input}");
+    }
+}
+
+/// In the second round, the times of day suggest the wrong order.
+#[test]
+fn processes_of_a_wiped_node_have_the_order_of_its_own_container() {
+    for times in [["11:00", "11:10", "11:20"], ["11:00", "10:50", "10:40"]] {
+        let first = process_lines(3, times[0], 3, 1);
+        let restarted = process_lines(3, times[1], 3, 1);
+        let wiped = process_lines(3, times[2], 4, 1);
+
+        let one_wipe = [&first[..], &wiped].concat();
+        assert_saved_in_any_order(&one_wipe, &wiped, &one_wipe);
+        // Compose has read the node's container before its last line.
+        assert_saved_in_any_order(&one_wipe[..5], &wiped, &one_wipe);
+
+        // Restart, stop all, wipe, start all. `lab` has been restarted too, so it does not repeat the last process.
+        let all = [&first[..], &restarted, &wiped].concat();
+        assert_saved_in_any_order(&all, &restarted, &all);
+    }
+}
+
+/// All nodes are wiped, so the `lab` container has only lines of the second run.
+#[test]
+fn runs_have_the_order_of_the_nodes_own_containers() {
+    let runs = [process_lines(3, "11:00", 3, 1), process_lines(3, "11:10", 13, 11)];
+    assert_saved_in_any_order(&runs.concat(), &runs[1], &runs.concat());
+}
+
+/// Since Compose 2.39, `up` shows a restarted node only through the `lab` container.
+#[test]
+fn output_of_compose_up_keeps_its_order() {
+    for peer_disks in [[1, 1, 1], [1, 11, 21]] {
+        let first = process_lines(3, "23:50", 3, peer_disks[0]);
+        let second = process_lines(3, "00:10", 13, peer_disks[1]);
+        let third = process_lines(3, "00:05", 23, peer_disks[2]);
+        let input = with_prefix("node_3", &first) + &with_prefix("lab", &second) + &with_prefix("lab", &third);
+        let fourth = process_lines(3, "09:00", 33, 31);
+        let saved = saved_text(&(input + &with_prefix("node_3", &fourth)));
+        assert_eq!(Vec::from_iter(saved.lines()), [first, second, third, fourth].concat());
+    }
+}
+
 #[test]
 fn prefix_with_a_time_and_a_container_name_is_removed() {
     let lines = with_marks(&[START, HEARTBEAT]);
