@@ -98,25 +98,38 @@ fn sort_by_term_on_each_disk(processes: Vec<Process>, is_sequential: bool) -> Ve
     numbered.into_iter().map(|(_, process)| process).collect()
 }
 
-/// The places of a process's first and last line.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Extent {
-    first: FilePlace,
-    last: FilePlace,
+/// A process's first and last line.
+struct Extent<'a> {
+    first: &'a ProcessLine,
+    last: &'a ProcessLine,
+    /// See [`ProcessLines::is_copy`].
+    is_copy: bool,
+}
+
+impl Extent<'_> {
+    fn precedes(&self, later: &Extent) -> bool {
+        // `docker compose logs` prints the containers in any order. So between the `lab` container and the node's own,
+        // a short step back in time shows that the positions are misleading.
+        let end = self.last.event.at;
+        if self.is_copy != later.is_copy && order::time_after(later.first.event.at, end) < end {
+            return false;
+        }
+
+        self.first.place.file == later.first.place.file && self.last.place < later.first.place
+    }
 }
 
 /// Returns whether the processes appear one after another in a single file, without overlapping.
 fn are_sequential_in_one_file(processes: &[Process]) -> bool {
     let mut extents = Vec::new();
     for process in processes {
-        let Some(first_line) = process.output.lines.first() else { return false };
-        let Some(last_line) = process.output.lines.last() else { return false };
-        extents.push(Extent { first: first_line.place, last: last_line.place });
+        let Some(first) = process.output.lines.first() else { return false };
+        let Some(last) = process.output.lines.last() else { return false };
+        extents.push(Extent { first, last, is_copy: process.output.is_copy });
     }
-    extents.sort();
+    extents.sort_by_key(|extent| (extent.first.place, extent.last.place));
 
-    let mut neighbours = extents.iter().zip(extents.iter().skip(1));
-    neighbours.all(|(earlier, later)| earlier.first.file == later.first.file && earlier.last < later.first)
+    extents.is_sorted_by(Extent::precedes)
 }
 
 /// Returns the indexes of each disk's processes, in ascending order. Leaves out the processes whose disk is unknown.

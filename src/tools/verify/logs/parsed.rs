@@ -29,6 +29,8 @@ pub struct ParsedLine {
     /// `None` if the text is not a valid event. An event is large, so the later steps move only this pointer.
     pub event: Option<Arc<Event>>,
     pub mark: Option<MarkInfo>,
+    /// Whether the line was printed by the `lab` container, which repeats the lines of restarted nodes.
+    pub is_copy: bool,
 }
 
 impl ParsedLine {

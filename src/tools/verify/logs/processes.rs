@@ -34,6 +34,8 @@ pub struct ProcessLines {
     pub node: NodeId,
     /// Whether the process was identified by its marks. Older releases wrote none.
     pub is_marked: bool,
+    /// Whether only the `lab` container has the first line.
+    pub(super) is_copy: bool,
     /// Empty if all lines of the process are unparsable.
     pub lines: Vec<ProcessLine>,
 }
@@ -90,9 +92,9 @@ fn build_process(
     is_marked: bool,
     holes: &mut Vec<Hole>,
 ) -> ProcessLines {
-    let node = lines[indexes[0]].node;
+    let ParsedLine { node, is_copy, .. } = lines[indexes[0]];
     let mut builder = ProcessBuilder {
-        process: ProcessLines { node, is_marked, lines: Vec::with_capacity(indexes.len()) },
+        process: ProcessLines { node, is_marked, is_copy, lines: Vec::with_capacity(indexes.len()) },
         holes,
         last_verified_number: 0,
         damaged_count: 0,

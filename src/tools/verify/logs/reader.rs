@@ -239,12 +239,17 @@ impl LogReader {
 
     fn finish_file(&mut self) {
         self.abandon_pending();
+
+        let first_copy = self.lines.len();
         for (place, text) in std::mem::take(&mut self.lab_container_lines) {
             if Mark::split(&text).is_some() {
                 self.parse_marked(place, &text);
             } else {
                 self.parse_unmarked(place, &text);
             }
+        }
+        for line in &mut self.lines[first_copy..] {
+            line.is_copy = true;
         }
     }
 }
@@ -398,7 +403,7 @@ impl LogReader {
     fn push(&mut self, place: FilePlace, node: NodeId, event: Option<&Event>, mark: Option<MarkInfo>, text: &str) {
         // Unlike the parsed event, its clone has no spare capacity in its strings and vectors.
         let event = event.cloned().map(Arc::new);
-        self.lines.push(ParsedLine { place, node, event, mark });
+        self.lines.push(ParsedLine { place, node, event, mark, is_copy: false });
         if self.keeps_text {
             self.texts.push(text.into());
         }

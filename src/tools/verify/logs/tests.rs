@@ -113,6 +113,16 @@ fn processes_of_a_wiped_node_have_the_order_of_its_own_container() {
     }
 }
 
+/// The node's container was removed for the wipe, so only `lab` has the process before it.
+#[test]
+fn process_of_a_removed_container_is_ordered_by_time() {
+    let restarted = process_lines(3, "11:10", 3, 1);
+    let wiped = process_lines(3, "11:20", 4, 1);
+    let all = [&restarted[..], &wiped].concat();
+    assert_saved_in_any_order(&wiped, &restarted, &all);
+    assert_saved_in_any_order(&wiped, &all, &all);
+}
+
 /// All nodes are wiped, so the `lab` container has only lines of the second run.
 #[test]
 fn runs_have_the_order_of_the_nodes_own_containers() {
