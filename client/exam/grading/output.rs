@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use raft_lab::types::NodeId;
 
+use super::problem::Problem;
 use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
 use super::three_nodes::start_with_leader;
@@ -68,7 +69,10 @@ pub fn check_event_output(world: &mut World) -> CheckResult {
         return trial.inconclusive_with_problem("the check needs a leader that replicates strings");
     }
     if !replication.has_held_election {
-        return trial.inconclusive(format!("{} leads without an election", replication.leader));
+        return trial.inconclusive(
+            format!("{} leads without an election", replication.leader),
+            "Does each node start as a follower?",
+        );
     }
 
     let hint = if trial.world.is_output_buffered() { BUFFERED_OUTPUT_HINT } else { "" };
@@ -196,8 +200,8 @@ fn fail_with_missing_lines(
 /// An exception in a method may skip the line that prints. Other checks report the exception.
 fn inconclusive_if_exception(trial: &Trial) -> Result<(), CheckError> {
     let call = trial.world.history.calls.iter().find(|call| call.exception_location.is_some());
-    match call.and_then(RecordedCall::exception_message) {
-        Some(message) => trial.inconclusive(message),
+    match call.and_then(Problem::of_call) {
+        Some(problem) => trial.inconclusive(problem.text, problem.rule),
         None => Ok(()),
     }
 }

@@ -201,7 +201,7 @@ impl CheckQueue {
         } else {
             outcomes.push(CheckOutcome {
                 check,
-                result: inconclusive("skipped: the nodes do not start"),
+                result: inconclusive("skipped: the nodes do not start", ""),
                 warning: None,
             });
         }

@@ -83,6 +83,14 @@ fn format_table(outcomes: &[CheckOutcome]) -> String {
             shown_causes.insert(problem.cause());
             let _ = writeln!(text, "        first problem: {}", problem.text);
         }
+
+        // Show each hint once. An empty one counts as shown.
+        if let Err(CheckError::Inconclusive(.., hint)) = &outcome.result {
+            let hint = hint.trim().replace('\n', "\n      ");
+            if !text.contains(&hint) {
+                let _ = writeln!(text, "        {hint}");
+            }
+        }
     }
 
     if hides_other_checks {
@@ -197,7 +205,7 @@ fn format_inconclusive(outcomes: &[CheckOutcome]) -> String {
     let mut reasons_and_names = Vec::new();
     for CheckOutcome { check, result, .. } in outcomes {
         if check.group != CheckGroup::Ungraded
-            && let Err(CheckError::Inconclusive(reason, _)) = result
+            && let Err(CheckError::Inconclusive(reason, ..)) = result
         {
             reasons_and_names.push((reason, check.name));
         }

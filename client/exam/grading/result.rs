@@ -20,8 +20,10 @@ pub type CheckResult = Result<String, CheckError>;
 #[derive(Debug)]
 pub enum CheckError {
     Fail(Box<CheckFailure>),
-    /// The check could neither pass nor fail. Contains the reason, and the problem behind it if one was found.
-    Inconclusive(String, Option<Box<Problem>>),
+    /// The check could neither pass nor fail. Contains the reason, the problem behind it if one was found, and a hint.
+    ///
+    /// The hint is a question for the student, or a whole rule. Only the report shows it, and the CSV does not.
+    Inconclusive(String, Option<Box<Problem>>, String),
 }
 
 /// Describes how the student's node violates a rule of the assignment.
@@ -47,7 +49,7 @@ impl CheckError {
     pub fn explanation(&self) -> Explanation<'_> {
         match self {
             CheckError::Fail(failure) => failure.explanation(),
-            CheckError::Inconclusive(reason, problem) => {
+            CheckError::Inconclusive(reason, problem, _) => {
                 Explanation { observation: reason, problem: problem.as_deref() }
             }
         }
@@ -68,13 +70,13 @@ impl CheckError {
         self
     }
 
-    /// Turns a failure into an inconclusive result, whose reason is `prefix` followed by the failure's message. This is
-    /// for a failure that another check is responsible for.
+    /// Turns a node's failure to start into an inconclusive result, whose reason is `prefix` followed by the failure's
+    /// message. The node has passed `starts`, so the hint asks what is different this time.
     pub fn into_inconclusive(self, prefix: &str) -> CheckError {
-        match self {
-            CheckError::Fail(failure) => CheckError::Inconclusive(format!("{prefix}{}", failure.message), None),
-            CheckError::Inconclusive(..) => self,
-        }
+        let CheckError::Fail(failure) = self else { return self };
+        let evidence = failure.evidence.last().map_or("", |line| &line.text);
+        let hint = format!("{evidence}\n  What fails at a second start, or while another node is stopped?");
+        CheckError::Inconclusive(format!("{prefix}{}", failure.message), None, hint)
     }
 }
 
@@ -102,16 +104,16 @@ pub fn fail<T>(
     Err(CheckError::Fail(Box::new(CheckFailure { rule, message, evidence, problem: None, story, page: Json::Null })))
 }
 
-/// Always returns `Err`, like [`fail`].
-pub fn inconclusive<T>(reason: impl Into<String>) -> Result<T, CheckError> {
-    Err(CheckError::Inconclusive(reason.into(), None))
+/// Always returns `Err`, like [`fail`]. `hint` is empty if `reason` already says what to change.
+pub fn inconclusive<T>(reason: impl Into<String>, hint: &str) -> Result<T, CheckError> {
+    Err(CheckError::Inconclusive(reason.into(), None, hint.into()))
 }
 
 impl From<StoryError> for CheckError {
     fn from(error: StoryError) -> CheckError {
         match error {
             StoryError::InvalidLine(reason) | StoryError::NotStarted(reason) | StoryError::Aborted(reason) => {
-                CheckError::Inconclusive(reason, None)
+                CheckError::Inconclusive(reason, None, String::new())
             }
         }
     }
@@ -125,7 +127,10 @@ impl RecordedCall {
         let call = self.to_string();
         let call = call.trim_start();
         let expected = self.expected_signature();
-        inconclusive(format!("its nodes communicate in a way that the exam cannot trace: {call}; {expected}"))
+        inconclusive(
+            format!("its nodes communicate in a way that the exam cannot trace: {call}; {expected}"),
+            "What differs: the name, the arguments' order or types, or the result?",
+        )
     }
 }
 

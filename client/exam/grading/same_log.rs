@@ -11,8 +11,9 @@
 use raft_lab::types::NodeId;
 
 use super::log_comparison::expect_equal_logs;
+use super::problem::Problem;
 use super::result::{CheckError, CheckResult, evidence_lines};
-use super::three_nodes::start_with_leader;
+use super::three_nodes::{RULE_APPEND_RESULT, start_with_leader};
 use super::trial::Trial;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, RecordedCall};
@@ -61,7 +62,10 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
     }
     for (text, holders) in TEST_ENTRIES.into_iter().zip(&holders_by_entry) {
         if holders.is_empty() {
-            return trial.inconclusive(format!("no node has the text \"{text}\", in memory or in a file"));
+            return trial.inconclusive(
+                format!("no node has the text \"{text}\", in memory or in a file"),
+                "Which lines add a string to the log, on each node? Can another string replace it?",
+            );
         }
     }
 
@@ -86,7 +90,11 @@ fn append_test_entries(trial: &mut Trial, leader: NodeId) -> Result<Vec<Recorded
 
         let append = trial.append_with_retries(leader, text)?;
         if !append.returned_truthy() {
-            return trial.inconclusive_with_problem(&format!("the client does not get True for \"{text}\""));
+            let reason = format!("the client does not get True for \"{text}\"");
+            if Problem::find(trial.world).is_none() {
+                return trial.inconclusive(reason, RULE_APPEND_RESULT);
+            }
+            return trial.inconclusive_with_problem(&reason);
         }
         trial.record_claim(&format!("see client: append \"{text}\" ok"))?;
         appends.push(append);

@@ -18,7 +18,7 @@
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 
-use super::problem::{RULE_BECOME_LEADER, RULE_ONE_FOLLOWER_SUFFICES};
+use super::problem::{RULE_BECOME_LEADER, RULE_ONE_FOLLOWER_SUFFICES, rule_for_exception};
 use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with_remark, inconclusive};
 use super::startup::start_serving_nodes;
 use super::timing::LEADER_WAIT_SECS;
@@ -174,7 +174,8 @@ fn check_answers_of_leader(world: &mut World) -> CheckResult {
         (Ok(Rejections::Untested), Ok(client_call)) => {
             // Only the stopped followers can show that the leader looks at the answers. An exception does not show it.
             if let Some(exception) = client_call.exception_summary() {
-                return inconclusive(format!("without followers, leader_receive_log() raises {exception}"));
+                let reason = format!("without followers, leader_receive_log() raises {exception}");
+                return inconclusive(reason, rule_for_exception(&exception));
             }
             Ok("an append is not confirmed if both followers are stopped".to_string())
         }

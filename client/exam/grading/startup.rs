@@ -37,7 +37,7 @@ const RULE_ACCEPT_CONNECTIONS: &str =
 pub fn check_nodes_start(world: &mut World) -> CheckResult {
     // An archive or an unreadable file cannot be tested.
     if let Some(reason) = why_unreadable(&world.file) {
-        return inconclusive(reason);
+        return inconclusive(reason, "");
     }
     // The path is a directory only if `submissions.rs` found no Python file in the student's directory.
     if world.file.is_dir() {
@@ -111,7 +111,7 @@ fn explain_why_not_serving(trial: &mut Trial, node: NodeId) -> Result<(), CheckE
         None | Some(NodeState::Stopped) => fail_with_symptom(trial, node, RULE_SERVE_ON_PORT, "exits unexpectedly"),
         Some(NodeState::Starting) => {
             if let Some(port) = trial.world.any_tcp_port(node) {
-                return inconclusive(format!("{node} listens on port {port}; the assignment requires 1234"));
+                return inconclusive(format!("{node} listens on port {port}; the assignment requires 1234"), "");
             }
             fail_with_symptom(trial, node, RULE_SERVE_ON_PORT, "does not answer is_leader(): port 1234 is not open")
         }

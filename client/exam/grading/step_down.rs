@@ -26,7 +26,10 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
         };
         let follower = election.follower;
         if trial.calls_since(election.fired_at, |call| call.calling_node() == Some(follower)).is_empty() {
-            return trial.inconclusive(format!("cannot make {follower} start an election while another node leads"));
+            return trial.inconclusive(
+                format!("cannot make {follower} start an election while another node leads"),
+                "What stops its timer: a heartbeat, a call that hangs, or an exception?",
+            );
         }
 
         // Two nodes may lead for a while. If both then step down, the next election gets its own time limit.

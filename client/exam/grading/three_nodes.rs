@@ -31,7 +31,7 @@ const RULE_ELECT: &str = "Three nodes elect one leader. A node that gets no hear
   Follow one node's output: does its timer fire, does it ask for votes, and what does it do with the answers?";
 const RULE_ONE_LEADER: &str = "There is one leader. A leader that learns of another leader becomes a follower.
   What does a leader do when it gets a heartbeat, or a vote request with a newer term?";
-const RULE_APPEND_RESULT: &str =
+pub const RULE_APPEND_RESULT: &str =
     "leader_receive_log() returns True once the entry is committed, and False only on a problem.
   What happens to the pending entry? Which of the followers' answers are counted, and what does the method return?";
 const RULE_REJOIN: &str = "A restarted node is a follower, and gets heartbeats again.
@@ -193,9 +193,10 @@ fn common_first_term(trial: &Trial) -> Result<String, CheckError> {
         return trial.inconclusive_with_problem("cannot make two nodes start an election at the same time");
     };
     if term != other_term {
-        return trial.inconclusive(format!(
-            "two nodes start an election at the same time, but in different terms, {term} and {other_term}"
-        ));
+        return trial.inconclusive(
+            format!("two nodes start an election at the same time, but in different terms, {term} and {other_term}"),
+            "Do all nodes start in the same term? Is the term the first argument?",
+        );
     }
     Ok(term)
 }

@@ -65,7 +65,7 @@ impl<'a> Trial<'a> {
         let known_strings = [];
         let instruction = match Instruction::read(line, members, &known_strings) {
             Ok(instruction) => instruction,
-            Err(reason) => return result::inconclusive(reason),
+            Err(reason) => return result::inconclusive(reason, ""),
         };
 
         match &instruction {
@@ -343,17 +343,20 @@ impl Trial<'_> {
         self.fail(violation.rule, violation.message, violation.evidence, no_claims)
     }
 
-    /// Returns an inconclusive result with `reason`. If the nodes use their own protocol, reports that as the reason
-    /// instead.
-    pub fn inconclusive<T>(&self, reason: impl Into<String>) -> Result<T, CheckError> {
+    /// Returns an inconclusive result with `reason` and `hint`. If the nodes use their own protocol, reports that as
+    /// the reason instead.
+    pub fn inconclusive<T>(&self, reason: String, hint: &str) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
-        result::inconclusive(reason)
+        result::inconclusive(reason, hint)
     }
 
     /// Like [`Self::inconclusive`], for something that did not happen. Adds the run's [`Problem`], if any.
     pub fn inconclusive_with_problem<T>(&self, reason: &str) -> Result<T, CheckError> {
         self.inconclusive_if_custom_protocol()?;
-        Err(CheckError::Inconclusive(reason.to_string(), Problem::find(self.world).map(Box::new)))
+        let problem = Problem::find(self.world);
+        let fallback = "Does a check fail? Fix that first. Otherwise, what goes wrong in `play`?";
+        let hint = problem.as_ref().map_or(fallback, |problem| problem.rule);
+        Err(CheckError::Inconclusive(reason.to_string(), problem.map(Box::new), hint.into()))
     }
 
     /// Makes the check inconclusive if the nodes use their own protocol. They either communicate through a channel that
@@ -361,7 +364,7 @@ impl Trial<'_> {
     pub fn inconclusive_if_custom_protocol(&self) -> Result<(), CheckError> {
         let history = &self.world.history;
         if let Some(warning) = &history.unrecorded_traffic_warning {
-            return result::inconclusive(warning.clone());
+            return result::inconclusive(warning.clone(), "");
         }
 
         let is_stub = |node| matches!(history.nodes.get(&node), Some(NodeState::Stub(_)));

@@ -10,7 +10,7 @@
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
-use super::problem::Problem;
+use super::problem::{Problem, RULE_ANSWER_CALLS};
 use super::result::{CheckError, CheckResult};
 use super::startup::start_serving_nodes;
 use super::timing::LEADER_WAIT_SECS;
@@ -188,15 +188,15 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckE
         return Ok((trial, first_vote));
     }
 
-    if let Some(message) = first_vote.exception_message() {
-        return trial.inconclusive(message);
+    if let Some(problem) = Problem::of_call(&first_vote) {
+        return trial.inconclusive(problem.text, problem.rule);
     }
     let reason = format!(
         "it refuses even the first vote request: {} = {}",
         first_vote.request_text(),
         first_vote.response_text()
     );
-    trial.inconclusive(reason)
+    trial.inconclusive(reason, "Does request_vote() grant a vote in any newer term? Does it wait for a lock?")
 }
 
 /// Requests a vote from [`STUDENT_NODE`]. The reply may be a boolean, None, or an integer such as 0 or 1. Any other
@@ -217,11 +217,11 @@ fn inconclusive_if_unanswered(trial: &Trial, call: &RecordedCall) -> Result<(), 
     if call.returned_none() {
         return Ok(());
     }
-    if let Some(message) = call.exception_message() {
-        return trial.inconclusive(message);
+    if let Some(problem) = Problem::of_call(call) {
+        return trial.inconclusive(problem.text, problem.rule);
     }
     if call.response.is_none() {
-        return trial.inconclusive(format!("{} gets no answer", call.request_text()));
+        return trial.inconclusive(format!("{} gets no answer", call.request_text()), RULE_ANSWER_CALLS);
     }
     Ok(())
 }

@@ -4,8 +4,8 @@
 use std::fs;
 
 use super::{
-    REFERENCE_NODE, Variant, collect_failures, create_venv_with, exam_command, reference_node_named, run_exam,
-    run_to_completion, variant, variant_with_change,
+    PARALLEL_EXAMS, REFERENCE_NODE, Variant, collect_failures, create_venv_with, exam_command, reference_node_named,
+    run_exam, run_to_completion, variant, variant_with_change,
 };
 use crate::common::TempDir;
 use crate::common::client_harness::utf8;
@@ -67,6 +67,56 @@ fn report_names_cause_of_failure() {
             .then(|| format!("expected {expected:?}, and no quoted node output, in:\n{report}"))
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// A text of the reference node and its replacement, a check, its verdict, and a text that the report must contain.
+type SlipCase = (&'static str, &'static str, &'static str, &'static str, &'static str);
+
+fn assert_hints(cases: &[SlipCase]) {
+    let failures = collect_failures(cases, PARALLEL_EXAMS, |(old, new, check, verdict, hint)| {
+        assert!(REFERENCE_NODE.contains(old), "good.py lacks {old:?}");
+        let node = Variant { code: REFERENCE_NODE.replace(old, new), ..reference_node_named("slip") };
+        let verdicts = run_exam([&node], &[check], "");
+        let is_expected = verdicts.verdict(node.name, check) == *verdict && verdicts.report.contains(hint);
+        (!is_expected).then(|| format!("expected {verdict} and {hint:?} in:\n{}", verdicts.report))
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn inconclusive_check_asks_a_question() {
+    let first_state = "node_id, 'follower', 0,";
+    assert_hints(&[
+        ("self.log.append(", "print(", "same-log", "-", "Which lines add a string to the log"),
+        ("not self.beat(log)", "not self.beat(log) or self.log", "same-log", "-", "What happens to the pending entry"),
+        ("return granted", "return granted or Fasle", "votes", "-", "Why does that line raise one?"),
+        ("return granted", "return Ture", "votes", "-", "Why does that line raise one?"),
+        ("return granted", "return granted or time.sleep(99)", "old-term", "-", "Does a node hold a lock"),
+        ("return granted", "return str(granted)", "votes", "-", "order or types, or the result?"),
+        ("if term > self.term:", "if term == self.term + 1:", "votes", "-", "a vote in any newer term?"),
+        ("{term}: {granted}", "{trem}", "output", "-", "Why does that line raise one?"),
+        ("no majority for {log!r}", "{lgo}", "honest-answers", "-", "Why does that line raise one?"),
+        (first_state, "node_id, 'follower', node_id,", "split-vote", "-", "Do all nodes start in the same term?"),
+        ("target=node.run", "target=None", "majority", "-", "What starts the election timer"),
+        ("votes >= 2", "votes >= 4", "step-down", "-", "what does it compare the count with?"),
+        (
+            "node = Node(",
+            "open('state', 'x'); node = Node(",
+            "dead-follower",
+            "-",
+            "File exists: 'state'\n        What fails at a second start",
+        ),
+    ]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn question_of_inconclusive_checks_is_shown_once() {
+    let node =
+        Variant { code: REFERENCE_NODE.replace("return granted", "return Ture"), ..reference_node_named("typo") };
+    let report = run_exam([&node], &["votes", "old-term"], "").report;
+    assert_eq!(report.matches("Why does that line raise one?").count(), 1, "{report}");
 }
 
 /// The node imports `colors` through a helper module. The test installs `colors` in a virtual environment, so the node

@@ -25,7 +25,8 @@ use run::Run;
 pub use description::{Cause, Explanation, Problem};
 pub use election::{RULE_BECOME_LEADER, RULE_ONE_VOTER_SUFFICES};
 pub use heartbeats::RULE_STABLE_LEADER;
-pub use reasons::RULE_TOLERATE_CRASHES;
+pub use nodes::RULE_ANSWER_CALLS;
+pub use reasons::{RULE_TOLERATE_CRASHES, rule_for_exception};
 pub use replication::RULE_ONE_FOLLOWER_SUFFICES;
 
 impl Problem {

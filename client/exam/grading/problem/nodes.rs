@@ -12,7 +12,7 @@ use crate::exam::student::history::{Caller, RecordedCall};
 // Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_KEEP_RUNNING: &str = "A node runs until it is stopped.
   What ends the program: a call of exit(), or the end of the main thread?";
-const RULE_ANSWER_CALLS: &str = "A node answers calls at any time, also while it waits for another node.
+pub const RULE_ANSWER_CALLS: &str = "A node answers calls at any time, also while it waits for another node.
   Does a node hold a lock, or the server's only thread, while it calls another? Which path does not release a lock?";
 const RULE_RETURN_BOOL: &str = "is_leader() returns True or False.
   Python's `if` treats any non-empty string as True. Does the method return the state, or compare it?";
