@@ -26,10 +26,10 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
         };
         let follower = election.follower;
         if trial.calls_since(election.fired_at, |call| call.calling_node() == Some(follower)).is_empty() {
-            return trial.inconclusive(
-                format!("cannot make {follower} start an election while another node leads"),
-                "What stops its timer: a heartbeat, a call that hangs, or an exception?",
-            );
+            let remark = exception_remark(&trial);
+            let hint = format!("What stops its timer: a heartbeat, a call that hangs, or an exception?{remark}");
+            return trial
+                .inconclusive(format!("cannot make {follower} start an election while another node leads"), &hint);
         }
 
         // Two nodes may lead for a while. If both then step down, the next election gets its own time limit.
@@ -41,14 +41,21 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
             return fail_without_single_leader(&mut trial, &election);
         }
     }
-    Ok("an election while a leader runs ends with exactly one leader".to_string())
+    Ok(format!("an election while a leader runs ends with exactly one leader{}", exception_remark(&trial)))
+}
+
+/// Names the latest call that was answered with an error, if any. No other check reports an exception that only a
+/// leader's `request_vote()` or `heartbeat()` raises.
+fn exception_remark(trial: &Trial) -> String {
+    let message = trial.world.history.calls.iter().rev().find_map(RecordedCall::exception_message);
+    message.map_or(String::new(), |message| format!(" ({message})"))
 }
 
 fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckResult {
     let mut evidence = evidence_lines(trial.calls_since(election.fired_at, RecordedCall::is_vote_request));
     evidence.extend(leader_polls(trial));
 
-    let message = describe_result(trial, election);
+    let message = describe_result(trial, election) + &exception_remark(trial);
     if !trial.leaders().is_empty() {
         return trial.fail(RULE_STEP_DOWN, message, evidence, "see leader");
     }
