@@ -95,7 +95,8 @@ fn fail_for_denied_vote<T>(
     // If `request_vote()` has raised an exception, cite it as the `Problem` behind the failure. A method that returns
     // Python's None also causes an XML-RPC error, but that is an ordinary denial, so there is nothing to cite.
     let exception = if request.returned_none() { None } else { Problem::of_call(request) };
-    trial.fail(RULE_VOTE_IN_NEW_TERM, message, evidence, &claim).map_err(|error| error.with_problem(exception))
+    let rule = if request.response.is_none() { RULE_ANSWER_CALLS } else { RULE_VOTE_IN_NEW_TERM };
+    trial.fail(rule, message, evidence, &claim).map_err(|error| error.with_problem(exception))
 }
 
 /// Checks that the candidate that has sent `own_request` does not vote for another node in the same term. It cannot win

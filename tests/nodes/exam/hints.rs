@@ -119,6 +119,13 @@ fn question_of_inconclusive_checks_is_shown_once() {
     assert_eq!(report.matches("Why does that line raise one?").count(), 1, "{report}");
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn vote_request_that_hangs_is_not_blamed_on_the_stored_vote() {
+    let keeps_lock = "return granted or not self.lock.acquire()";
+    assert_hints(&[("return granted", keeps_lock, "votes", "FAIL", "Which path does not release a lock?")]);
+}
+
 /// The node imports `colors` through a helper module. The test installs `colors` in a virtual environment, so the node
 /// passes here. The exam must still warn, because the course's container has only the standard library.
 #[test]
