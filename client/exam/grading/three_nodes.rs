@@ -40,7 +40,7 @@ const RULE_SPLIT_VOTE: &str =
     "If two nodes start an election at the same time, one of them eventually wins, and the elections stop.
   Does each election use a new random timeout? What does a candidate do when it gets a leader's heartbeat?";
 const RULE_NO_LEADER_WHEN_ALONE: &str = "One of three is not a majority.
-  Does a candidate compare its votes with all three nodes, or only with those that answer?";
+  Does it start as a follower? Does it compare its votes with all three nodes, or only with those that answer?";
 
 /// Checks that the nodes elect one leader, and that two entries reach both followers.
 pub fn check_typical_run(world: &mut World) -> CheckResult {

@@ -126,6 +126,15 @@ fn vote_request_that_hangs_is_not_blamed_on_the_stored_vote() {
     assert_hints(&[("return granted", keeps_lock, "votes", "FAIL", "Which path does not release a lock?")]);
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn leader_without_an_election_is_asked_about_its_state() {
+    assert_hints(&[
+        ("node_id, 'follower', 0,", "node_id, 'leader', 0,", "alone", "note", "Does it start as a follower?"),
+        ("return self.state == 'leader'", "return True", "typical-run", "FAIL", "Does is_leader() return the real"),
+    ]);
+}
+
 /// The node imports `colors` through a helper module. The test installs `colors` in a virtual environment, so the node
 /// passes here. The exam must still warn, because the course's container has only the standard library.
 #[test]

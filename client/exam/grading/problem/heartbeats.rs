@@ -16,7 +16,7 @@ const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followe
 const RULE_RESET_TIMER: &str = "A follower starts an election only after 6 to 10 s without a heartbeat.
   Does heartbeat() reset the election timer, and does the timer's thread see that?";
 const RULE_STOP_TIMER: &str = "The leader starts no election.
-  What stops the election timer when a node wins?";
+  What stops the election timer when a node wins? Does is_leader() return the real state?";
 pub const RULE_STABLE_LEADER: &str = "The leader stays the leader while it is running, even if a follower stops.
   What makes it a follower again: a failed call, or a heartbeat that it sends to itself?";
 
