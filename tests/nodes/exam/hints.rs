@@ -2,6 +2,7 @@
 //! an explanation and a question for the student. Both must help the student to find the bug.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 use super::{
     PARALLEL_EXAMS, REFERENCE_NODE, Variant, collect_failures, create_venv_with, exam_command, reference_node_named,
@@ -152,4 +153,21 @@ fn exam_warns_about_third_party_import() {
     );
     assert!(utf8(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");
     assert!(utf8(&result.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{result:?}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn advice_to_install_python_includes_version_of_image() {
+    let dockerfile = include_str!("../../../client/exam/Dockerfile");
+    let version = dockerfile.lines().find_map(|line| line.strip_prefix("ARG PYTHON_VERSION=")).unwrap();
+
+    let dir = TempDir::new();
+    // The exam asks `python3` for its version and executable. This one names an executable that fails.
+    let python = dir.path().join("python3");
+    fs::write(&python, "#!/bin/sh\necho 3.99; echo /usr/bin/false").unwrap();
+    fs::set_permissions(&python, fs::Permissions::from_mode(0o755)).unwrap();
+
+    fs::write(dir.path().join("node.py"), REFERENCE_NODE).unwrap();
+    let result = run_to_completion(exam_command().current_dir(dir.path()).env("PATH", dir.path()).arg("node.py"));
+    assert!(utf8(&result.stderr).contains(&format!("Install Python 3.6 to {version}")), "{result:?}");
 }

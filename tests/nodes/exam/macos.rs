@@ -212,7 +212,7 @@ print('fits:', sock.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= len(sock.
 #[ignore = "needs python3"]
 #[cfg(debug_assertions)] // only debug builds can use the macOS mode on Linux
 fn only_exam_modules_have_cached_bytecode() {
-    let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__cached__), sys.dont_write_bytecode)";
+    let code = "import held.node, os, sys\nprint(os.path.exists(held.node.__spec__.cached), sys.dont_write_bytecode)";
     let output = play_story(code, "lab 3", true);
     assert!(output.contains("node_1 prints True True\n"), "{output}");
 }

@@ -43,7 +43,7 @@ const PLAIN_MODE_ENV_VAR: &str = "HELD_PLAIN";
 /// Lets tests give the nodes a different random seed.
 const SEED_ENV_VAR: &str = "HELD_SEED";
 /// The versions of Python with which all tests pass.
-const SUPPORTED_VERSIONS: &str = "3.6 to 3.14";
+const SUPPORTED_VERSIONS: &str = "3.6 to 3.15";
 
 pub struct ForkServer {
     process: Child,
