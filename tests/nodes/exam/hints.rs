@@ -130,8 +130,13 @@ fn vote_request_that_hangs_is_not_blamed_on_the_stored_vote() {
 #[test]
 #[ignore = "needs python3"]
 fn leader_without_an_election_is_asked_about_its_state() {
+    let leads_without_heartbeats = "Lock(), Lock(); self.state, self.next_beat = 'leader', float('inf')";
+    let leads_and_beats_once =
+        "Lock(), Lock(); self.state, self.next_beat = 'leader', float('inf'); self.everyone('heartbeat', '')";
     assert_hints(&[
         ("node_id, 'follower', 0,", "node_id, 'leader', 0,", "alone", "note", "Does it start as a follower?"),
+        ("Lock(), Lock()", leads_without_heartbeats, "majority", "-", "Does each node start as a follower?"),
+        ("Lock(), Lock()", leads_and_beats_once, "majority", "-", "Does each node start as a follower?"),
         ("return self.state == 'leader'", "return True", "typical-run", "FAIL", "Does is_leader() return the real"),
     ]);
 }

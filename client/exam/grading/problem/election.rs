@@ -4,7 +4,7 @@
 //! Times are in seconds. *Recent* means at or after `run.since`: the last node start, node stop or injected fault.
 
 use super::description::Problem;
-use super::heartbeats::RULE_STABLE_LEADER;
+use super::heartbeats::{RULE_STABLE_LEADER, RULE_WIN_FIRST};
 use super::run::{GRACE_PERIOD, Run};
 use crate::exam::student::history::{Caller, NodeState, RUN_START, RecordedCall};
 
@@ -99,7 +99,10 @@ fn missing_vote_request(run: &Run) -> Option<Problem> {
         // A node has tried to call a stopped node, and then given up.
         (RULE_RETRY_ELECTION, "no vote request reaches a running node")
     } else {
-        (RULE_START_ELECTION, "no vote request reaches another node")
+        // A node that claims to lead has no reason to start an election.
+        let has_led = run.history.calls.iter().any(RecordedCall::is_poll_returning_true);
+        let rule = if has_led { RULE_WIN_FIRST } else { RULE_START_ELECTION };
+        (rule, "no vote request reaches another node")
     };
     let evidence = last_request.map(|call| call.evidence_line_with_remark("the last request"));
     Some(Problem::new(rule, text, evidence).with_reason_for_missing_call(run))

@@ -13,6 +13,8 @@ use crate::exam::student::history::{NodeState, RUN_START, RecordedCall};
 // Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followers every 2 s.
   What starts the heartbeats when a node wins, and what repeats them? Does an `except` hide an error, or skip a node?";
+pub const RULE_WIN_FIRST: &str = "Only the winner of an election leads.
+  Does each node start as a follower? Does is_leader() return the real state?";
 const RULE_RESET_TIMER: &str = "A follower starts an election only after 6 to 10 s without a heartbeat.
   Does heartbeat() reset the election timer, and does the timer's thread see that?";
 const RULE_STOP_TIMER: &str = "The leader starts no election.
@@ -94,7 +96,10 @@ fn missing_heartbeat(run: &Run, follower: NodeId, at: f64, limit: f64) -> Option
         evidence.push(heartbeat.evidence_line_with_remark("its last heartbeat"));
     }
     evidence.push(earlier_poll.evidence_line());
-    Some(Problem::new(RULE_SEND_HEARTBEATS, text, evidence).attributed_to(leader).with_reason_for_missing_call(run))
+
+    let has_held_election = run.history.peer_calls(RUN_START..).any(RecordedCall::is_vote_request);
+    let rule = if has_held_election { RULE_SEND_HEARTBEATS } else { RULE_WIN_FIRST };
+    Some(Problem::new(rule, text, evidence).attributed_to(leader).with_reason_for_missing_call(run))
 }
 
 /// Detects that `poll` is a leader's first False, although it has had no reason to step down since its last True.
