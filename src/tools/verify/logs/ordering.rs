@@ -102,16 +102,16 @@ fn sort_by_term_on_each_disk(processes: Vec<Process>, is_sequential: bool) -> Ve
 struct Extent<'a> {
     first: &'a ProcessLine,
     last: &'a ProcessLine,
-    /// See [`ProcessLines::is_copy`].
-    is_copy: bool,
+    /// See [`ProcessLines::own_count`].
+    own_count: usize,
 }
 
 impl Extent<'_> {
     fn precedes(&self, later: &Extent) -> bool {
-        // `docker compose logs` prints the containers in any order. So between the `lab` container and the node's own,
-        // a short step back in time shows that the positions are misleading.
+        // If the counts differ, the positions may come from different containers, which Compose prints in any order, or
+        // from different commands. A short step back in time then shows that the positions are misleading.
         let end = self.last.event.at;
-        if self.is_copy != later.is_copy && order::time_after(later.first.event.at, end) < end {
+        if self.own_count != later.own_count && order::time_after(later.first.event.at, end) < end {
             return false;
         }
 
@@ -125,7 +125,7 @@ fn are_sequential_in_one_file(processes: &[Process]) -> bool {
     for process in processes {
         let Some(first) = process.output.lines.first() else { return false };
         let Some(last) = process.output.lines.last() else { return false };
-        extents.push(Extent { first, last, is_copy: process.output.is_copy });
+        extents.push(Extent { first, last, own_count: process.output.own_count });
     }
     extents.sort_by_key(|extent| (extent.first.place, extent.last.place));
 

@@ -29,10 +29,11 @@ pub const MIN_LINES_WITHOUT_START: usize = 8;
 pub struct Placements {
     /// One placement for each line, in the order of the input. None of them is `Undecided` in the end.
     by_line: Vec<Placement>,
-    /// The number of processes that were identified by their marks. They have the lowest indexes.
-    pub marked_process_count: usize,
     /// The number of lines that were dropped as copies of a verified line.
     pub duplicate_count: usize,
+    /// [`super::processes::ProcessLines::own_count`] for each process that was identified by its marks. These
+    /// processes have the lowest indexes.
+    pub own_counts: Vec<usize>,
 }
 
 impl Placements {
@@ -83,7 +84,7 @@ pub fn place_lines(lines: &[ParsedLine]) -> Placements {
     let mut placements = place_verified(lines);
     keep_one_parse(lines, &mut placements.by_line);
     place_by_next_line(lines, &mut placements.by_line);
-    place_by_previous_line(lines, &mut placements.by_line, placements.marked_process_count);
+    place_by_previous_line(lines, &mut placements.by_line, placements.own_counts.len());
     placements
 }
 
@@ -105,9 +106,12 @@ fn place_verified(lines: &[ParsedLine]) -> Placements {
 
     let mut by_line = vec![Placement::Undecided; lines.len()];
     let mut duplicate_count = 0;
+    let mut own_counts = Vec::new();
     for (process, marked_lines) in processes.iter().enumerate() {
         // Each group holds the lines with one sequence number. It has several if the input repeats a line.
         let groups: Vec<&[MarkedLine]> = marked_lines.chunk_by(have_same_number).collect();
+        own_counts.push(groups[0].iter().filter(|line| !lines[line.index].is_copy).count());
+
         for (group_index, group) in groups.iter().enumerate() {
             let original = group[0];
             let copies = &group[1..];
@@ -130,7 +134,7 @@ fn place_verified(lines: &[ParsedLine]) -> Placements {
         }
     }
 
-    Placements { by_line, marked_process_count: processes.len(), duplicate_count }
+    Placements { by_line, duplicate_count, own_counts }
 }
 
 /// Returns one list of lines for each process ID, in the order of their first lines in the files. Each list is sorted
@@ -247,6 +251,7 @@ fn claimed_number(line: &ParsedLine) -> Option<u64> {
 /// The latest line of a node that was not dropped.
 struct PreviousLine {
     file: usize,
+    is_copy: bool,
     position: Position,
 }
 
@@ -255,6 +260,11 @@ impl PreviousLine {
     fn is_continued_by(&self, line: &ParsedLine, marked_process_count: usize) -> bool {
         // Older releases wrote no marks, so only a START line shows that a new process begins.
         if line.mark.is_none() && line.is_start() {
+            return false;
+        }
+
+        // The `lab` container's lines are parsed last, so they need not follow the node's own last line.
+        if line.mark.is_some() && line.is_copy != self.is_copy {
             return false;
         }
 
@@ -282,7 +292,7 @@ fn place_by_previous_line(lines: &[ParsedLine], placements: &mut [Placement], ma
         }
 
         if let Placement::Placed(position) = *placement {
-            previous_by_node.insert(line.node, PreviousLine { file: line.place.file, position });
+            previous_by_node.insert(line.node, PreviousLine { file: line.place.file, is_copy: line.is_copy, position });
         }
     }
 }

@@ -14,7 +14,7 @@
 use std::sync::Arc;
 
 use super::parsed::{FilePlace, Hole, ParsedLine};
-use super::placement::{Placements, place_lines};
+use super::placement::place_lines;
 use crate::event::{Event, EventKind};
 use crate::types::{DiskId, NodeId, Term};
 
@@ -34,8 +34,9 @@ pub struct ProcessLines {
     pub node: NodeId,
     /// Whether the process was identified by its marks. Older releases wrote none.
     pub is_marked: bool,
-    /// Whether only the `lab` container has the first line.
-    pub(super) is_copy: bool,
+    /// How often the input has the first line from the node's own container. It is 0 if only `lab` has the line, and
+    /// can be 2 if the output of both `docker compose up` and `logs` was saved.
+    pub(super) own_count: usize,
     /// Empty if all lines of the process are unparsable.
     pub lines: Vec<ProcessLine>,
 }
@@ -67,8 +68,9 @@ pub struct Grouped {
 
 /// Groups `lines` by process.
 pub fn group(mut lines: Vec<ParsedLine>) -> Grouped {
-    let placements = place_lines(&lines);
-    let Placements { marked_process_count, duplicate_count, .. } = placements;
+    let mut placements = place_lines(&lines);
+    let own_counts = std::mem::take(&mut placements.own_counts);
+    let duplicate_count = placements.duplicate_count;
     let indexes_by_process = placements.indexes_by_process();
     let is_verified = placements.into_verified_flags();
 
@@ -76,8 +78,8 @@ pub fn group(mut lines: Vec<ParsedLine>) -> Grouped {
     let mut holes = Vec::new();
     for (process_index, indexes) in indexes_by_process {
         // The processes that were identified by their marks have the lowest indexes.
-        let is_marked = process_index < marked_process_count;
-        let process = build_process(&indexes, &mut lines, &is_verified, is_marked, &mut holes);
+        let own_count = own_counts.get(process_index).copied();
+        let process = build_process(&indexes, &mut lines, &is_verified, own_count, &mut holes);
         processes.push(process);
     }
 
@@ -85,16 +87,19 @@ pub fn group(mut lines: Vec<ParsedLine>) -> Grouped {
 }
 
 /// Moves the events at `indexes` out of `lines` into one process, and adds its missing or damaged lines to `holes`.
+/// `own_count` is `None` if the process was not identified by its marks.
 fn build_process(
     indexes: &[usize],
     lines: &mut [ParsedLine],
     is_verified: &[bool],
-    is_marked: bool,
+    own_count: Option<usize>,
     holes: &mut Vec<Hole>,
 ) -> ProcessLines {
     let ParsedLine { node, is_copy, .. } = lines[indexes[0]];
+    let is_marked = own_count.is_some();
+    let own_count = own_count.unwrap_or(usize::from(!is_copy));
     let mut builder = ProcessBuilder {
-        process: ProcessLines { node, is_marked, is_copy, lines: Vec::with_capacity(indexes.len()) },
+        process: ProcessLines { node, is_marked, own_count, lines: Vec::with_capacity(indexes.len()) },
         holes,
         last_verified_number: 0,
         damaged_count: 0,

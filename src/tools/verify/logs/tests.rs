@@ -123,6 +123,27 @@ fn process_of_a_removed_container_is_ordered_by_time() {
     assert_saved_in_any_order(&wiped, &all, &all);
 }
 
+/// `up` shows the restarted process only through `lab`. The first copy from its own container is in the output of `logs`.
+#[test]
+fn output_of_compose_up_may_be_followed_by_that_of_logs() {
+    let first = process_lines(3, "11:00", 3, 1);
+    let restarted = process_lines(3, "11:10", 3, 1);
+    let wiped = process_lines(3, "11:20", 4, 1);
+    let all = [&first[..], &restarted, &wiped].concat();
+
+    let up = with_prefix("node_3", &first) + &with_prefix("lab", &restarted) + &with_prefix("node_3", &wiped);
+    let logs = with_prefix("node_3", &all) + &with_prefix("lab", &restarted);
+    assert_eq!(Vec::from_iter(saved_text(&(up + &logs)).lines()), all);
+}
+
+/// The output is cut, so the last lines of a restarted process are too few to be verified.
+#[test]
+fn unverified_lines_from_the_lab_container_do_not_join_a_later_process() {
+    let restarted = process_lines(3, "11:10", 3, 1);
+    let later = process_lines(3, "11:20", 3, 1);
+    assert_saved_in_any_order(&later, &restarted[1..], &[&restarted[1..], &later].concat());
+}
+
 /// All nodes are wiped, so the `lab` container has only lines of the second run.
 #[test]
 fn runs_have_the_order_of_the_nodes_own_containers() {
