@@ -155,13 +155,14 @@ fn each_port_serves_its_node_and_validates_requests() {
         ("POST", "/admin/status", "GET, HEAD"),
     ] {
         let response = web.request(1, method, path, &[("Content-Type", "application/json")], "{}").expect_status(405);
-        assert_eq!(response.error(), format!("{path:?} takes {allowed_methods}, not {method}"));
+        assert_eq!(response.body.contains("replaces the list, and"), method == "PUT", "{}", response.body);
         assert_eq!(response.header("Allow").as_deref(), Some(allowed_methods));
     }
-    // These errors must not lead to a write to the key `a/`, or to one that only the leader's port accepts.
+    // The advice must not lead to a write to the key `a/`, or to one that only the leader's port accepts.
     for (path, expected) in [
         ("/keys/a/", "; expected /, /keys, /keys/KEY, "),
-        ("/keys/a?consistency=local", "expected nothing or only=node"),
+        ("/keys/a/b", "; write a / in a key as %2F"),
+        ("/keys/a?consistency=local", "expected nothing, or only=node"),
     ] {
         let error = web.post(1, path, &put_many_values(1)).error();
         assert!(error.contains(expected), "{error}");
