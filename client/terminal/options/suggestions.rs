@@ -11,6 +11,7 @@ use raft_lab::types::NodeId;
 
 use super::command::{Command, GLOBAL_FLAGS, accepted_flags};
 use crate::terminal::runner::Runner;
+use crate::terminal::shell::quote_word;
 
 /// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
 /// do not list them.
@@ -79,7 +80,15 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, word: &str) -> Str
     };
 
     let suggestion = suggest_flag(flag, accepted_flags(&[command]));
-    format!("unknown option {flag:?} for {}; {suggestion}", command.name())
+    let mut message = format!("unknown option {flag:?} for {}; {suggestion}", command.name());
+
+    // If the usage line is like `append TEXT…`, the user may have meant a text such as `--- start ---`.
+    let takes_text = command.usage.contains("TEXT") || command.usage.contains("KEY");
+    let looks_like_flag = word.chars().nth(2).is_some_and(char::is_alphabetic);
+    if takes_text && !looks_like_flag {
+        message += &format!(". To pass the text {word:?}, write `-- {}`", quote_word(word));
+    }
+    message
 }
 
 /// Returns a warning if the positional argument `word` is a flag of `command` with the wrong dash, such as `-key`. It is

@@ -42,6 +42,12 @@ fn control_characters_are_printed_as_escapes() {
     }
 }
 
+#[test]
+fn text_that_starts_with_dashes_is_suggested_whole_and_quoted() {
+    let output = client_command(&[&unused_address()], &["append", "--- größe=$HOME; ls"]).output().unwrap();
+    assert!(utf8(&output.stderr).contains("write `-- '--- größe=$HOME; ls'`"), "{output:?}");
+}
+
 /// Advice to write `-- --keys` would commit the mistyped option and its value as strings.
 #[test]
 fn mistyped_option_is_not_offered_as_text() {
