@@ -15,6 +15,8 @@ use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 
+/// The command that checks the log output of a running cluster.
+const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client verify -";
 /// The advice for input without log lines. It gives no command: without containers, that would empty a saved `run.log`.
 const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verify.md";
 /// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
@@ -87,8 +89,8 @@ pub fn no_lines_error(logs: &Logs) -> String {
 
     let file_names = logs.files.join(", ");
     format!(
-        "{file_names} contains no log lines. `docker compose down` and a start with new settings both discard the \
-         output; {SAVE_HINT}"
+        "{file_names} contains no log lines. Check a running cluster with `{CHECK_COMMAND}`. `docker compose down` and \
+         a start with new settings both discard the output; {SAVE_HINT}"
     )
 }
 

@@ -309,7 +309,7 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["/nowhere/at/all"], "", "cannot read /nowhere/at/all: "),
         (&["/"], "", "/ is a directory"),
         (&["-", "-"], "", "- is given twice"),
-        (&["-"], "", "(stdin) contains no log lines. `docker compose down` and a start with new settings both discard"),
+        (&["-"], "", "(stdin) contains no log lines. Check a running cluster with `docker compose logs |"),
         // docker-compose prints this when there is no container.
         (&["-"], "Attaching to \n", "the output; see \"How to save the log output\""),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
