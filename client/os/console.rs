@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use raft_lab::stdio;
 use raft_lab::types::NodeId;
+use raft_lab::types::field::named_node;
 
 use crate::os::thread::start_thread;
 use crate::terminal::output::Failure;
@@ -70,17 +71,11 @@ fn parse_command(line: &str) -> ConsoleCommand {
         [] => Some(ConsoleCommand::Empty),
         ["help" | "?"] => Some(ConsoleCommand::Help),
         ["quit" | "exit"] => Some(ConsoleCommand::Quit),
-        ["stop" | "kill", node] => parse_node(node).map(ConsoleCommand::Stop),
-        ["start", node] => parse_node(node).map(ConsoleCommand::Start),
+        ["stop" | "kill", node] => named_node(node).map(ConsoleCommand::Stop),
+        ["start", node] => named_node(node).map(ConsoleCommand::Start),
         _ => None,
     };
     command.unwrap_or_else(|| ConsoleCommand::Invalid(format!("{:?}", line.trim_end())))
-}
-
-/// Parses `2` or `node_2`.
-fn parse_node(word: &str) -> Option<NodeId> {
-    let number = word.trim_start_matches("node_").parse().ok()?;
-    Some(NodeId(number))
 }
 
 /// Reads the terminal only while this program is the foreground job. A read in the background, for example after Ctrl-Z

@@ -8,6 +8,7 @@
 use raft_lab::settings::flags::Flag;
 use raft_lab::text::nearest;
 use raft_lab::types::NodeId;
+use raft_lab::types::field::named_node;
 
 use super::command::{Command, GLOBAL_FLAGS, accepted_flags};
 use crate::terminal::runner::Runner;
@@ -58,17 +59,11 @@ fn start_or_stop_hint(word: &str, next_word: Option<&String>) -> Option<String> 
         "start" | "restart" => "start",
         _ => return None,
     };
-    let node = next_word.and_then(|text| parse_node(text)).unwrap_or(EXAMPLE_NODE);
+    let node = next_word.and_then(|text| named_node(text)).unwrap_or(EXAMPLE_NODE);
 
     let docker_hint = Runner::Compose.action_hint(verb, &[node]);
     let console_hint = Runner::ClientCluster.action_hint(verb, &[node]);
     Some(format!("to {verb} {node}, {docker_hint}, or {console_hint}"))
-}
-
-/// Parses `2` or `node_2`.
-fn parse_node(text: &str) -> Option<NodeId> {
-    let number = text.trim_start_matches("node_").parse().ok()?;
-    Some(NodeId(number))
 }
 
 /// Returns the message for a flag that `command` does not have. `command` is `None` if no command has been read yet.
