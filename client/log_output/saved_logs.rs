@@ -17,7 +17,7 @@ use crate::terminal::output::Failure;
 
 /// The command that checks the log output of a running cluster.
 const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client verify -";
-/// The advice for input without log lines. It gives no command: without containers, that would empty a saved `run.log`.
+/// Stands in for the command that saves the log output. If the containers are gone, that command empties `run.log`.
 const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verify.md";
 /// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
 /// the image, which keeps the command's output out of `docker compose up`.

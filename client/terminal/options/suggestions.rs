@@ -86,8 +86,8 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, word: &str) -> Str
     message
 }
 
-/// Returns a warning if the positional argument `word` is a flag of `command` with the wrong dash, such as `-key`. It is
-/// not an error, because a script may append just that string.
+/// Returns a warning if the positional argument `word` is a flag of `command` with the wrong dash, such as `-key`. It
+/// is not an error, because a script may append just that string.
 pub(super) fn wrong_dash_warning(command: &Command, word: &str) -> Option<String> {
     let without_dashes = word.strip_prefix(DASHES)?.trim_start_matches(DASHES);
     let name = without_dashes.split('=').next()?;

@@ -4,7 +4,7 @@
 //! alone do not prove which process came first. The order of the processes is decided by, in this priority:
 //!
 //! 1. their terms, if they have used the same *disk* (data directory), on which the term never decreases;
-//! 2. their positions, if they appear one after another in a single file;
+//! 2. their positions, if they appear one after another in a single file (see [`Extent::precedes`]);
 //! 3. their times.
 
 use std::collections::BTreeMap;

@@ -123,7 +123,7 @@ fn process_of_a_removed_container_is_ordered_by_time() {
     assert_saved_in_any_order(&wiped, &all, &all);
 }
 
-/// `up` shows the restarted process only through `lab`. The first copy from its own container is in the output of `logs`.
+/// `up` shows the restarted process only through `lab`. Only `logs` has it from its own container.
 #[test]
 fn output_of_compose_up_may_be_followed_by_that_of_logs() {
     let first = process_lines(3, "11:00", 3, 1);
