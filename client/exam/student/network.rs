@@ -202,6 +202,11 @@ impl Network {
     fn record_serving(&self, node: NodeId, actual_port: u16, scope: &str) {
         let mut history = self.history();
         let Some(state) = history.nodes.get_mut(&node) else { return };
+        // The user may have stopped the node while its report was on the way.
+        if matches!(state, NodeState::Stopped) {
+            return;
+        }
+
         if scope == "all" {
             *state = NodeState::Serving(actual_port);
         } else if !matches!(state, NodeState::Serving(_)) {
@@ -407,6 +412,16 @@ mod tests {
             warnings.starts_with("node_1 calls port 5000 of node_2, which the live page cannot show"),
             "{warnings}"
         );
+    }
+
+    #[test]
+    fn late_report_of_an_open_port_leaves_a_node_stopped() {
+        let network = Network::open().unwrap();
+        network.history().nodes.insert(NodeId(2), NodeState::Starting);
+        network.stop(NodeId(2));
+        network.record_serving(NodeId(2), 49152, "all");
+        network.shut_down();
+        assert!(!network.is_running(NodeId(2)));
     }
 
     #[test]
