@@ -66,7 +66,7 @@ impl Interpreter {
                     lines.push(format!("{indent}{request}: {}", answer.words));
                 }
                 // A request without a reply is not shown. A `Move` only counts towards the score in `client play`.
-                TraceItem::Client { .. } | TraceItem::Move => {}
+                _ => {}
             }
         }
         self.output.extend(collapse_repeated_lines(&lines, indent));

@@ -31,6 +31,8 @@ impl VirtualCluster {
     /// Puts a message in flight. In `story_mode`, it is lost instead if the link is not open.
     pub fn send(&mut self, from: NodeId, to: NodeId, message: &Message) {
         let link = (from, to);
+        let id = self.new_message_id();
+        self.trace.push(TraceItem::Sent { id, link, message: message.clone() });
         if self.story_mode && !self.is_open(link) {
             return;
         }
@@ -45,7 +47,6 @@ impl VirtualCluster {
         let disk = self.node(from).disk_before_step;
         let hello = Hello { disk, ..self.hello(from) };
 
-        let id = self.new_message_id();
         self.in_flight.push(Envelope { id, link, hello, line });
     }
 
@@ -57,13 +58,14 @@ impl VirtualCluster {
 
     /// Passes a message to its receiver. The message is lost if its link is not open.
     pub fn deliver(&mut self, envelope: Envelope) -> Result<(), String> {
-        let Envelope { link, hello, line, .. } = envelope;
+        let Envelope { id, link, hello, line } = envelope;
         if !self.is_open(link) {
             return Ok(());
         }
 
         // A delivery counts in the user's score.
         self.trace.push(TraceItem::Move);
+        self.trace.push(TraceItem::Delivered { id });
 
         let (_, receiver) = link;
         let message = peer::decode(&line).map_err(|error| format!("{line}: {error}"))?;

@@ -50,6 +50,8 @@ mod playback;
 mod script;
 mod state;
 mod timers;
+#[doc(hidden)]
+pub mod traffic;
 mod variables;
 
 // These tests are submodules, because they need the private state of the simulated cluster.

@@ -83,13 +83,13 @@ impl PlayedStory {
     }
 }
 
-/// Converts something that happened in the cluster to an output line. Returns `None` for a move, which prints nothing.
-/// The caller must fill in `step` and `moves`.
+/// Converts something that happened in the cluster to an output line. Returns `None` for a move or a message, which
+/// print nothing. The caller must fill in `step` and `moves`.
 ///
 /// `markers` holds each node's generator for the marks at the end of its lines.
 pub(super) fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) -> Option<RunLine> {
     match item {
-        TraceItem::Move => None,
+        TraceItem::Move | TraceItem::Sent { .. } | TraceItem::Delivered { .. } => None,
         TraceItem::Logged(event, log_line) => {
             let marker = markers.entry(event.node).or_default();
             if matches!(event.fact, EventKind::Start { .. }) {

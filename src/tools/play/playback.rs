@@ -158,7 +158,7 @@ impl Playback {
             match &item {
                 TraceItem::Move => self.moves += 1,
                 TraceItem::Logged(event, _) => self.entries.learn(event),
-                TraceItem::Client { .. } => {}
+                _ => {}
             }
 
             let Some(line) = run_line(item, &mut self.markers) else { continue };

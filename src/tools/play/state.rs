@@ -18,6 +18,7 @@ use crate::raft::{Config, Raft};
 use crate::requests::Requests;
 use crate::settings::cluster::Cluster;
 use crate::store::Store;
+use crate::types::message::Message;
 use crate::types::{Disk, EntryId, Hello, NodeId, Persistent, SnapshotMeta};
 
 /// A message in flight, with its sender and receiver.
@@ -43,7 +44,7 @@ impl Pending for Envelope {
 }
 
 /// The reply that a client receives.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct ClientAnswer {
     /// The text of the reply.
     pub words: String,
@@ -61,6 +62,10 @@ pub enum TraceItem {
     Logged(Event, String),
     /// A client sent a request (`answer` is `None`), or received the reply.
     Client { at: Duration, request: String, answer: Option<ClientAnswer> },
+    /// A node sent a message, which may be lost at once. `id` is that of its [`Envelope`].
+    Sent { id: u64, link: Direction, message: Message },
+    /// The message with this id reached its receiver. The items that it causes follow.
+    Delivered { id: u64 },
 }
 
 /// A serialized snapshot, which may be incomplete.
