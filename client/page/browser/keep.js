@@ -4,6 +4,8 @@
   const { Page } = /** @type {any} */ (window);
   const { button, clock, make, say } = Page;
 
+  const OLD_STRINGS_NOTE = 'A saved page has a string from before a restart only if this page has shown it. To save older ones, page back to them first.';
+
   // A promise of the page as one file, without lines; null before the first request, and after a failed one.
   let template = null;
 
@@ -68,7 +70,7 @@
         say(outcome, await copy(href) ? 'copied: ' : '', href);
       }),
     );
-    pane.append(row, outcome);
+    pane.append(row, make('p', 'note own', OLD_STRINGS_NOTE), outcome);
   }
 
   const keep = { build, copy, loadTemplate, saved };

@@ -21,11 +21,12 @@
 
   /** What has been read from one process of a node. */
   class ReadCache {
-    constructor() {
+    /** @param {Line['reads']} [saved] */
+    constructor(saved) {
       /** @type {Map<number, Entry | null>} by index; null if that entry has added no string */
-      this.entries = new Map();
+      this.entries = new Map(saved?.entries);
       /** @type {number | null} the last index that the node knew to be committed; null until it has answered */
-      this.committed = null;
+      this.committed = saved?.committed ?? null;
       // The `oldestKnownEntry` in the newest state of the process.
       this.oldestKnownEntry = '';
       this.isReading = false;
@@ -63,7 +64,7 @@
     cacheOf({ firstLine }) {
       if (!firstLine) return new ReadCache();
 
-      const cache = this.caches.get(firstLine) ?? new ReadCache();
+      const cache = this.caches.get(firstLine) ?? new ReadCache(firstLine.reads);
       this.caches.set(firstLine, cache);
       return cache;
     }
@@ -104,7 +105,11 @@
     async read(node, cache, from) {
       cache.isReading = true;
       const { ok, said: page, answer: response } = await request(`page/log/${node.id}/${from}`);
-      if (ok) cache.add(from, page);
+      if (ok && node.firstLine) {
+        cache.add(from, page);
+        // A saved page has no node to ask, but it has the lines.
+        node.firstLine.reads = { entries: [...cache.entries], committed: page.committed };
+      }
 
       // Chromium aborts its requests whenever a container starts or stops.
       if (!response) {

@@ -48,6 +48,8 @@
  * @property {number} copies how many replicas the leader has counted
  * @property {EntryId} snapshot the last entry of the node's snapshot
  * @property {string} id the entry that a reply to a client confirms, such as `2@1`
+ * @property {{entries: [number, Entry | null][], committed: number}} [reads] in the first line of a process: what the
+ *   page has read from it. See old_strings.js
  * @property {string} call a call or a return value of a student's node
  * @property {boolean} yes a student's node has accepted a string
  *

@@ -57,6 +57,10 @@ fn second_start_shows_the_strings_of_the_first() {
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 
+    let dir = TempDir::new();
+    let saved_page = dir.path().join("mein Lauf.html");
+    fs::write(&saved_page, browser.eval("Page.run.saved()")).unwrap();
+
     // A node had the same entries at the election, even if it has restarted since.
     cluster.kill(3);
     cluster.start_node(3);
@@ -87,6 +91,10 @@ fn second_start_shows_the_strings_of_the_first() {
     cluster.append("new");
     cluster.append("newer");
     (1..=3).for_each(|node| wait_for_row(&browser, node, "stored | new | newer"));
+
+    // The saved page has no node to ask, and still shows the strings.
+    browser.open(&file_url(&saved_page));
+    (1..=3).for_each(|node| wait_for_row(&browser, node, &format!("{old_row} | no-op")));
 }
 
 #[test]
