@@ -61,7 +61,7 @@
         const found = this.tape.rows[Number(row.dataset.row)];
         if (!found) return;
         if (event.target.closest('button')) this.on.expand(found);
-        else this.choose(this.tape.lines[found.b]);
+        else this.choose(this.tape.lines[isLine(found) ? found.a : found.b]);
       });
       // Enter does the same as a click, on the line that the arrow keys have reached.
       document.addEventListener('keydown', ({ key, target }) => {
@@ -260,7 +260,7 @@
       }
       if (isLine(row)) return element;
       // Heartbeats stand in the lane of their sender. Folded rows can be long, so only their last lines are searched.
-      const beats = row.kind === 'beats' ? tape.lines.slice(Math.max(row.a, row.b - 60), row.b + 1) : [];
+      const beats = row.kind === 'beats' ? tape.lines.slice(Math.max(row.a, row.b - 60), row.b + 1).filter(({ kind }) => kind.startsWith('beat')) : [];
       const senders = [...new Set(beats.map((line) => (line.kind === 'beatSent' ? line.node : line.peer)))];
       const lane = row.kind === 'offline' ? first.peer : row.kind === 'script' && row.a === row.b ? first.node : Math.min(size, ...(senders.length ? senders : [1]));
       const label = element.children[lane].appendChild(this.folded(row, first, last, senders));

@@ -65,6 +65,7 @@
       // With a shorter log, the columns that did not fit before may fit now.
       if (last < this.last) this.excess = 0;
       this.last = last;
+      this.box.classList.toggle('no-entries', last === 0);
       const sizes = this.sizes(state, last);
       const { indexes: columns, widths } = chooseColumns(sizes, anchor);
       this.columns = columns;
@@ -110,7 +111,7 @@
     draw(table) {
       const focused = this.box.contains(document.activeElement) ? document.activeElement.dataset.key : null;
       this.box.replaceChildren(table, make('p', 'legend', 'Solid: committed. Dashed: not known to be committed on this node. t2: term 2. 3@2: index 3, term 2.'));
-      this.box.lastChild.append(make('span', 'bar', ' Bar: nextIndex.'));
+      this.box.lastChild.append(make('span', 'bar', ' Bar: the leader\'s nextIndex.'));
       if (!focused) return;
       // At an end of the log, the button that led there is gone.
       const again = this.box.querySelector(`[data-key="${focused}"]`) || this.box.querySelector('button.cell');

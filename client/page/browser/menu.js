@@ -1,6 +1,6 @@
-// The menu of the simulation. It lists the built-in *stories*, which are scripts for a simulated cluster. Those of the
-// guide come first, under its headings. A *level* is a story that poses a puzzle. The menu takes the place of the logs
-// until the reader's first move.
+// The menu of the simulation. It lists the built-in *stories*, which are scripts for a simulated cluster. The lessons
+// come first, and then the other stories of the guide, under its headings. A *level* is a story that poses a puzzle.
+// The menu takes the place of the logs until the reader's first move.
 (() => {
   const { Page } = /** @type {any} */ (window);
   // `make(tag, className, text)` creates an element.
@@ -10,7 +10,7 @@
    * @typedef {{name: string, title: string, text: string, group: string, section: string | null}} Story
    */
 
-  const GUIDE_NOTE = 'Watch these stories in order. They follow the guide How Raft works (client/docs/raft.md).';
+  const GUIDE_NOTE = 'These follow the guide How Raft works (client/docs/raft.md).';
 
   // Matches the space between two sentences.
   const SENTENCE_BREAK = /(?<=[.?]) /;
@@ -18,16 +18,19 @@
   /**
    * @param {HTMLElement} box gets the menu
    * @param {Story[]} stories
+   * @param {string[]} path the names of the lessons, in their order
    * @param {boolean} levelsFirst
    */
-  function showMenu(box, stories, levelsFirst) {
-    const guideStories = stories.filter((story) => story.section);
+  function showMenu(box, stories, path, levelsFirst) {
+    const lessons = path.flatMap((name) => stories.filter((story) => story.name === name));
+    const guideStories = stories.filter((story) => story.section && !lessons.includes(story));
     const otherStories = stories.filter((story) => story.group === 'story' && !story.section);
     const storyGroups = [
+      ...makeGroup('Learn Raft', lessons, 'ol'),
       ...makeGuideGroup(guideStories),
-      ...makeGroup(guideStories.length > 0 ? 'Other stories' : 'Watch a story', otherStories),
+      ...makeGroup(guideStories.length > 0 ? 'Other stories' : 'Watch a story', otherStories, 'ul'),
     ];
-    const levelGroup = makeGroup('Solve a level', stories.filter((story) => story.group === 'level'));
+    const levelGroup = makeGroup('Solve a level', stories.filter((story) => story.group === 'level'), 'ol');
 
     if (levelsFirst) {
       box.replaceChildren(...levelGroup, ...storyGroups);
@@ -41,10 +44,10 @@
   function makeGuideGroup(stories) {
     if (stories.length === 0) return [];
 
-    const elements = [make('h2', '', 'Learn Raft'), make('p', 'hint', GUIDE_NOTE)];
+    const elements = [make('h2', '', 'More stories'), make('p', 'hint', GUIDE_NOTE)];
     for (const heading of new Set(stories.map((story) => story.section))) {
       const members = stories.filter((story) => story.section === heading);
-      elements.push(make('h3', '', heading), makeList(members));
+      elements.push(make('h3', '', heading), makeList(members, 'ul'));
     }
     return elements;
   }
@@ -52,32 +55,31 @@
   /**
    * @param {string} heading
    * @param {Story[]} stories
+   * @param {'ol' | 'ul'} tag
    */
-  function makeGroup(heading, stories) {
+  function makeGroup(heading, stories, tag) {
     if (stories.length === 0) return [];
-    return [make('h2', '', heading), makeList(stories)];
+    return [make('h2', '', heading), makeList(stories, tag)];
   }
 
-  /** @param {Story[]} stories */
-  function makeList(stories) {
-    const list = make('ul');
-    list.append(...stories.map(makeItem));
+  /**
+   * @param {Story[]} stories
+   * @param {'ol' | 'ul'} tag an `ol` numbers the titles
+   */
+  function makeList(stories, tag) {
+    const list = make(tag);
+    list.append(...stories.map((story, index) => makeItem(story, tag === 'ol' ? `${index + 1}. ${story.title}` : story.title)));
     return list;
   }
 
   /**
-   * Makes the link to a story. A level also gets a number, and the reader's best result if it has been solved.
+   * Makes the link to a story. A level that has been solved also gets the reader's best result.
    * @param {Story} story
-   * @param {number} indexInGroup
+   * @param {string} title
    */
-  function makeItem(story, indexInGroup) {
-    let title = story.title;
-    let result = '';
-    if (story.group === 'level') {
-      title = `${indexInGroup + 1}. ${story.title}`;
-      const bestResult = levels.best(story.name);
-      if (bestResult) result = `✓ ${bestResult} `;
-    }
+  function makeItem(story, title) {
+    const bestResult = levels.best(story.name);
+    const result = bestResult ? `✓ ${bestResult} ` : '';
 
     const link = make('a');
     link.href = `#${story.name}`;

@@ -2,7 +2,7 @@
 // it. So a link leads to the same situation, and the browser's Back button takes back a move.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { SILENT, address, levels, request } = Page;
+  const { SILENT, address, levels, neighboursOf, request } = Page;
 
   const addressOf = (codes) => (codes.length ? `#story.${codes.join('..')}` : '#start');
   const linesOf = (text) => text.split('\n').map((line) => line.trim()).filter(Boolean);
@@ -36,6 +36,7 @@
       this.messages = [];
       this.codes = [];
       this.ready = [];
+      this.path = [];
       this.levels = [];
       this.goal = null;
       this.commands = [];
@@ -58,9 +59,9 @@
       const place = history.state;
       const load = async () => {
         if (!this.ready.length) {
-          const { ready, levels, commands, file } = await ask({ link: '' });
+          const { ready, path, levels, commands, file } = await ask({ link: '' });
           this.ready = ready.map((one) => ({ ...one, title: one.title || one.name, story: linesOf(one.text) }));
-          Object.assign(this, { levels, commands, file });
+          Object.assign(this, { path, levels, commands, file });
           if (file) setInterval(() => { if (!document.hidden) this.look(); }, PAUSE);
         }
         const run = await ask({ link: address.isStory() && !this.choosesLevel ? location.hash.slice(1) : 'start' });
@@ -182,7 +183,7 @@
     }
 
     // The title of the open level or ready story, whether the reader has `changed` it, its other ending (`branch`), and
-    // the `next` one; or null.
+    // its neighbours (see stops.js); or null.
     get title() {
       const level = this.levels.findIndex(({ name }) => name === this.goal?.level);
       if (level >= 0) return { title: this.levels[level].title, next: (this.goal.reached !== null && this.levels[level + 1]) || null };
@@ -190,11 +191,9 @@
       const commands = (story) => story.filter((line) => !/^([#?]|(see|never)\b)/.test(line));
       const at = this.ready.findIndex(({ story, title }) => this.story.some((line) => line.startsWith(`# ${title}: `)) && commands(story)[0] === commands(this.story)[0]);
       if (at < 0) return null;
-      const { story, title, group, section, branch } = this.ready[at];
+      const { story, title, group, branch } = this.ready[at];
       const changed = group !== 'empty' && commands(story).join('\n') !== commands(this.story).join('\n');
-      // The levels come after the guide's last story.
-      const next = this.ready.slice(at + 1).find((one) => (section ? one.section : one.group !== 'empty')) ?? this.levels[0];
-      return { title, changed, branch: changed ? null : branch, next: group === 'empty' ? null : next };
+      return { title, changed, branch: changed ? null : branch, ...neighboursOf(this.ready[at], this) };
     }
   }
 

@@ -3,6 +3,8 @@
 //
 // - `foldable`: a move would replace the rest of the story, so the controls of Play are behind one button.
 // - `folded`: these controls are hidden.
+// - `narrating`: they are hidden in a built-in story, which then shows its messages in place of the list of events.
+// - `finished`: the reader has reached the end of the last lesson, and is offered what to do next.
 // - `quiet`: the page explains a node, an entry or a line only when the reader has chosen it.
 (() => {
   const { Page } = /** @type {any} */ (window);
@@ -36,15 +38,19 @@
     /**
      * @param {object} story
      * @param {boolean} story.isNarrated it has several texts, and is not a level
+     * @param {boolean} story.isBuiltIn it is a built-in story for raft-lab's own nodes, and is not modified
+     * @param {boolean} story.isLastLesson
      * @param {boolean} story.isOver the page shows its last line
      * @param {boolean} story.isAtText the last line that the page shows is one of its texts
      */
-    update({ isNarrated, isOver, isAtText }) {
-      const canFold = isNarrated && !isOver;
+    update({ isNarrated, isBuiltIn, isLastLesson, isOver, isAtText }) {
+      const canFold = isNarrated && (isBuiltIn || !isOver);
       this.isFolded = canFold && !this.wantsControls;
       this.isQuiet = canFold || (isNarrated && isAtText);
       document.body.classList.toggle('foldable', canFold);
       document.body.classList.toggle('folded', this.isFolded);
+      document.body.classList.toggle('narrating', this.isFolded && isBuiltIn);
+      document.body.classList.toggle('finished', this.isFolded && isLastLesson && isOver);
       document.body.classList.toggle('quiet', this.isQuiet);
 
       say(this.toggle, this.isFolded ? 'Show the controls' : 'Hide the controls');

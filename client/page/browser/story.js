@@ -1,7 +1,7 @@
 // The open story. Until the reader has answered a question, the page shows no lines after it.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { Play, QuietScreen, Tools, Words, meaning, messages, runTime, showMenu } = Page;
+  const { Narration, Play, QuietScreen, Tools, Words, meaning, messages, runTime, showMenu } = Page;
   const { carriesEntry, termOf, typeOf } = messages;
   // While Run is on, this many milliseconds pass at a time. Each time the whole story is played again, so Run pauses
   // by itself after ten minutes.
@@ -10,8 +10,9 @@
   class Story {
     // `page`: its parts `tape`, `view`, `player` and `verdict`. `at()`: how many lines it shows. `look(line)`,
     // `start()`, `now()`, `lookAtBroken()`: goes to a line, to the beginning, to the end, or to the line that breaks a
-    // property. `goOn()`: plays or pauses. `touch()`: something has changed.
-    constructor(page, { pane, band, menu, unfold }) {
+    // property. `stopAt(pos)`: shows this many lines. `goOn()`: does what the space key does. `touch()`: something has
+    // changed.
+    constructor(page, { pane, band, menu, unfold, traffic }) {
       this.page = page;
       this.menu = menu;
       this.run = { lines: [], variables: [], verdict: null };
@@ -19,6 +20,7 @@
       this.running = null;
       this.isNarrated = false;
       this.screen = new QuietScreen(unfold, page.touch);
+      this.narration = new Narration(traffic);
       this.play = new Play({
         show: (run, place) => this.take(run, place),
         say: (text) => this.words.say(text),
@@ -28,6 +30,7 @@
       this.tools = new Tools(pane, { act: (line) => this.play.act(line), run: () => this.toggleRun(), change: page.touch });
       this.words = new Words(band, {
         go: page.goOn,
+        skips: () => this.isNarrated,
         answered: () => { if (!page.player.playing) page.goOn(); },
         judge: () => this.ask(),
         now: page.now,
@@ -102,19 +105,20 @@
       // While time passes, a chosen entry stays chosen.
       if (!this.running || this.page.view.pos !== null) this.page.now();
       this.run = run;
-      const { ready, levels, story, choosesLevel } = this.play;
+      const { ready, path, levels, story, choosesLevel } = this.play;
       const showsMenu = story.join() === 'lab 3';
       document.body.classList.toggle('menu', showsMenu);
       const hasTexts = story.filter((line) => /^[#?]/.test(line)).length > 1;
       document.body.classList.toggle('watched', choosesLevel || (Boolean(this.play.title) && hasTexts && !run.goal));
       document.body.classList.toggle('narrated', Boolean(run.goal) || hasTexts);
       this.isNarrated = hasTexts && !run.goal;
-      if (showsMenu) showMenu(this.menu, [...ready, ...levels], choosesLevel);
+      if (showsMenu) showMenu(this.menu, [...ready, ...levels], path, choosesLevel);
       this.words.begin(run.lines, this.play, place, showsMenu);
       this.tools.explain(this.play.commands);
       const { file, saved } = this.play;
       if (file) document.getElementById('about').textContent = saved ? `${file}, as saved at ${saved}` : file;
       tape.clear(0);
+      tape.hidesNarration = Boolean(run.narration);
       story.forEach((line, n) => { if (/^run\b/.test(line)) tape.runs.add(n + 1); });
       tape.add(run.lines.slice(0, this.words.open(run.lines, 0)));
       this.judge();
@@ -184,13 +188,23 @@
     // This changes the sizes of the page's parts, so it comes before they are drawn.
     updateScreen() {
       const line = this.page.tape.lines[this.page.at() - 1];
-      this.screen.update({ isNarrated: this.isNarrated, isOver: this.isOver(), isAtText: Boolean(line) && meaning.isWords(line) });
+      const { progress, next } = this.words.story ?? {};
+      this.screen.update({
+        isNarrated: this.isNarrated,
+        isBuiltIn: Boolean(this.run.narration),
+        isLastLesson: Boolean(progress) && !next,
+        isOver: this.isOver(),
+        isAtText: Boolean(line) && meaning.isWords(line),
+      });
     }
 
     show(ring, state) {
       const at = this.page.at();
       const messages = this.play.underWay(this.step());
       ring.drawLetters(messages);
+      // A client's answer must not appear before the lines that lead to it.
+      const isStepDone = this.page.tape.lines[at]?.step !== this.step();
+      this.narration.show(this.run.narration, isStepDone ? this.step() : this.step() - 1, ring);
       ring.letters.ariaDisabled = String(this.screen.isFolded);
       ring.drawGrips(state, this.tools.click === 'drop');
       this.tools.show(state, messages.length, Boolean(this.running));

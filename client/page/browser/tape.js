@@ -1,7 +1,7 @@
 // The tape: all lines in their order, the causes of each line, the rows of the ladder, and the state after any line.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold } = Page;
+  const { fold, meaning } = Page;
   const MAX_LINES = 200000;
   const TRIM = 20000;
   // The most states that are kept, to look back fast.
@@ -95,6 +95,8 @@
       this.lines = [];
       // True for a page of `client columns`, which is for reading: only heartbeats are folded.
       this.whole = false;
+      // True for a built-in story, whose sentences get no rows.
+      this.hidesNarration = false;
       this.clear(0);
     }
 
@@ -256,6 +258,11 @@
       for (; pos < lines.length; pos++) {
         const line = lines[pos];
         const last = rows[rows.length - 1];
+        // A step to the row above a sentence also shows that sentence.
+        if (this.hidesNarration && meaning.isWords(line)) {
+          if (last) last.b = pos;
+          continue;
+        }
         const isBusy = !this.whole && pos >= COLLAPSE_RATE && Math.abs(line.at - lines[pos - COLLAPSE_RATE].at) < 1000;
         let kind = 'line';
         // A heartbeat does not end the fold of a busy run.

@@ -17,8 +17,9 @@
   }
 
   class Words {
-    // `on.go()`: plays or pauses; `on.answered()`: the story goes on after an answer; `on.judge()`: the reader wants
-    // the verdict; `on.branch(text)`: wants the story's other ending; `on.now()`, `on.undo(all)`: see levels.js.
+    // `on.go()`: plays; while playing, it skips if `on.skips()`, and else pauses. `on.answered()`: the story goes on
+    // after an answer; `on.judge()`: the reader wants the verdict; `on.branch(text)`: wants the story's other ending;
+    // `on.now()`, `on.undo(all)`: see levels.js.
     constructor(box, on) {
       this.on = on;
       this.box = box;
@@ -113,8 +114,10 @@
       if (key === this.key) return;
       this.key = key;
       const held = this.box.contains(document.activeElement);
+      const { next, branch, progress } = this.story || {};
       const free = !this.story && !this.all.length;
       this.title.replaceChildren(...(this.story ? [make('b', '', this.story.title + (this.story.changed ? ' (modified)' : ''))] : []), this.home());
+      if (progress) this.title.lastChild.before(make('span', 'progress', progress));
       // The reader's own commands may have changed the answer: then only the answer of the unchanged story is told.
       const past = this.story?.changed && one?.answers.length && one.answer !== undefined && pos > one.at + 1;
       const words = past ? `${one.words} The answer was: ${one.answers[0]}.` : one ? one.words : free ? this.hint : '';
@@ -124,17 +127,16 @@
       say(this.broken, broken.length ? `✗ ${broken.length > 1 ? `${broken.length} claims do not hold. The last` : 'This claim does not hold'}: ${broken.at(-1).line.words}` : '');
       const [choices, replies] = [this.choices(one), past ? [] : this.replies(one)];
       this.reply.replaceChildren(...(free && !end ? levels.earlier(this.on) : this.goal && !choices.length && !replies.length ? levels.score(this.goal, end, this.on) : replies));
-      const { next, branch } = this.story || {};
       this.answers.replaceChildren(...choices);
       this.branch.hidden = !branch || !end;
       this.go.hidden = free || end || Boolean(this.goal);
       const showsVerdictNext = one?.hidesRest && !one.answers.length && one.answer === undefined;
-      this.go.textContent = playing ? 'Pause' : showsVerdictNext ? SHOW_VERDICT : 'Continue';
+      this.go.textContent = playing ? this.on.skips() ? 'Skip' : 'Pause' : showsVerdictNext ? SHOW_VERDICT : 'Continue';
       // While a question is open, its answers are the main buttons.
       this.go.classList.toggle('main', !this.answers.firstChild);
       this.next.hidden = !end || !next;
       this.next.classList.toggle('main', this.branch.hidden && (Boolean(this.goal) || one?.at === pos - 1));
-      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${next.group === 'level' ? 'level' : 'story'}: ${next.title}` });
+      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${next.group === 'level' ? 'level' : progress ? 'lesson' : 'story'}: ${next.title}` });
       // If the button with the focus is gone, the one that goes on gets the focus.
       const at = document.activeElement;
       if (held && !(this.box.contains(at) && at.getClientRects().length)) (this.go.hidden ? this.next : this.go).focus();

@@ -36,7 +36,7 @@ for (let text = walker.nextNode(); text; text = walker.nextNode()) {
   const opacity = chain.reduce((product, at) => product * Number(style(at).opacity), 1);
   if (opacity === 0) continue;
   const own = style(element);
-  const ink = rgba(element.closest('svg') ? own.fill : own.color);
+  const ink = rgba(element instanceof SVGElement ? own.fill : own.color);
   const under = ground(element);
   const seen = over([...ink.slice(0, 3), ink[3] * opacity], under);
   const [high, low] = [light(seen), light(under)].sort((a, b) => b - a);

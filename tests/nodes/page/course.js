@@ -1,61 +1,64 @@
-// Visits each stop of the open story, and returns one line per stop: its text, followed by what the picture shows.
-// Throws if the screen is not quiet at a stop.
+// Defines two functions for the open story. `Page.describeStop()` returns the text of the stop that is shown, followed
+// by what the picture shows, and throws if the screen is not quiet. `Page.visitStops()` returns one such line per stop.
 const { Page } = window;
-const { story, tape, view, lookAt } = Page.run;
+const { story, step } = Page.run;
 
 const nextFrame = () => new Promise((done) => { requestAnimationFrame(done); });
 const isShown = (element) => element.getClientRects().length && element.checkVisibility({ visibilityProperty: true });
 const shown = (selector) => [...document.querySelectorAll(selector)].filter(isShown);
-const texts = (selector) => shown(selector).map((element) => element.textContent).join(' ');
+const texts = (selector) => shown(selector).map((element) => element.innerText ?? element.textContent).join(' ');
 
-function wholeRows() {
-  const top = shown('#ladder thead th')[0].getBoundingClientRect().bottom;
-  const { bottom } = shown('#ladder')[0].getBoundingClientRect();
-  return shown('#ladder [data-row]').filter((row) => {
-    const box = row.getBoundingClientRect();
-    return box.top >= top - 2 && box.bottom <= bottom + 2;
-  });
+function overlap(first, second) {
+  const [a, b] = [first, second].map((element) => element.getBoundingClientRect());
+  return a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
 }
 
 function findProblem() {
-  const hasChoices = shown('#story .buttons button').length > 0;
+  const hasChoices = shown('#story .buttons button, #onward').length > 0;
   if (shown('#caption, #detail').length > 0) return 'a second text';
   if (shown('.main').length !== (hasChoices ? 0 : 1)) return `the main buttons are "${texts('.main')}"`;
-  if (shown('#pane-play, #ring .clock').length > 0 !== story.isOver()) return 'the controls belong to the last stop';
+  if (shown('#pane-play, #ring .clock, #ladder').length > 0) return 'the controls or the events are shown';
   if (shown('#verdict.bad').length > 0 && !story.isOver()) return 'the verdict comes early';
-  if (wholeRows().length < (tape.head.nodes.length === 3 ? 5 : 3)) return `${wholeRows().length} rows of events`;
+
+  const footerTop = shown('footer')[0].getBoundingClientRect().top;
+  const isCutOff = (element) => element.getBoundingClientRect().bottom > footerTop + 1;
+  if (shown('#traffic li, #logs tr, #onward li').some(isCutOff)) return 'a row is cut off';
+
+  const coversNode = (client) => shown('#ring :is(.disc, .name, .note)').some((part) => overlap(client, part));
+  if (shown('.client').some(coversNode)) return 'a client covers a node';
   return '';
 }
 
-function describeStop() {
-  const barColumn = shown('#logs tbody tr:nth-child(3) .bar-before')[0]?.cellIndex;
-  return [
+Page.describeStop = async () => {
+  await nextFrame();
+  await nextFrame();
+
+  const bars = shown('.bar-before, .bar-after').filter((cell) => getComputedStyle(cell, '::after').display !== 'none');
+  const description = [
     texts('#story .said'),
-    `messages: ${texts('.message text')}`,
+    texts('#story .progress'),
+    `nodes: ${texts('#logs .badge')}`,
+    `in flight: ${texts('.message text')}`,
     `votedFor: ${texts('td.voted')}`,
     `nextIndex: ${texts('td.next')}`,
-    `bar of node_3: ${barColumn}`,
+    `columns: ${texts('#logs th[title]')}`,
+    `bars: ${bars.map((cell) => cell.cellIndex)}`,
     `stored on: ${texts('td.most, td.few')}`,
-    `button: ${texts('.main')}`,
+    `messages: ${texts('#traffic li')}`,
+    `clients: ${texts('.client')}`,
     texts('#verdict.bad b'),
-    ...wholeRows().map((row) => row.querySelector('.text')?.textContent),
-  ].join('; ');
-}
+    texts('#onward b'),
+  ].join('; ').replace(/\s+/g, ' ');
 
-async function visitStops() {
+  if (findProblem()) throw new Error(`${findProblem()}: ${description}`);
+  return description;
+};
+
+Page.visitStops = async () => {
   const stops = [];
   for (;;) {
-    // The list of events scrolls one frame after its size has changed.
-    await nextFrame();
-    await nextFrame();
-    if (findProblem()) throw new Error(`${findProblem()}: ${describeStop()}`);
-
-    stops.push(describeStop());
+    stops.push(`${await Page.describeStop()}; button: ${texts('.main')};`);
     if (story.isOver()) return stops.join('\n');
-
-    story.goesOn();
-    lookAt(tape.lines.slice(view.pos).find(Page.meaning.isWords));
+    step(1);
   }
-}
-
-return visitStops();
+};

@@ -1,21 +1,38 @@
-//! Follows the guide's stories as a student does, in the window of a laptop. A *stop* is a moment at which a story
-//! pauses to show a text.
+//! Follows the lessons and the guide's other stories as a student does, in the window of a laptop. A *stop* is a moment
+//! at which a story pauses to show a text.
 
-use super::play::{STORY_TEXT, message_symbols_are, open_story};
+use super::play::{SPACE, STORY_TEXT, message_symbols_are, open_story, tab_to};
 use super::*;
 use crate::common::manual;
 
+const LESSONS: [&str; 6] = ["basics", "dead-leader", "split-vote", "denied-vote", "log-repair", "stale-leader"];
+
 /// A part of a stop's text, and what the picture must show at that stop, as course.js describes it.
-const DECISIVE_STOPS: [(&str, &str); 9] = [
+const LESSON_STOPS: [(&str, &str); 12] = [
+    ("Only now does the client", "columns: voted For commit Index; bars: ;"),
+    ("Only now does the client", "clients: client of node_1 append \"SET 5\" answer: ok 2@1;"),
+    ("Every request was denied", "Lesson 3 of 6;"),
+    (
+        "node_2 denies the vote",
+        "node_2 to node_3 ✗ RequestVote reply term 2 voteGranted false because my log ends at 2@1",
+    ),
+    ("names 3@3", "node_1 to node_3 → AppendEntries term 3 prevLogIndex@prevLogTerm 3@3 entries [] in flight;"),
+    ("it sends a rejection", "in flight: ✗; votedFor: ; nextIndex: – 4 4; columns: next Index;"),
+    ("it sends a rejection", "success false my log lacks 3@3"),
+    ("has gone back from 4 to 2", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
+    ("The read waits", "entries [] leaderCommit 1 lost;"),
+    ("The read waits", "client of node_1 read waiting…;"),
+    ("the read has failed", "client of node_1 read error when node_1 stepped down: no leader;"),
+    ("a leader answers a read only if", "More stories Puzzles "),
+];
+
+const OTHER_STOPS: [(&str, &str); 6] = [
     ("node_3 replies ✓ to both", "✓ ✓; votedFor: 1 2 1;"),
     ("node_3 voted twice", "stored on: 3 of 3 2 of 3;"),
-    ("it sends a rejection", "messages: ✗; votedFor: 1 1 –; nextIndex: – 4 4;"),
-    ("has gone back from 4 to 2", "nextIndex: – 4 2; bar of node_3: 2;"),
-    ("node_2 denies the vote", "; denies vote to node_3;"),
     ("Why is it unsafe", "button: Show the safety check;"),
     ("node_2 could still win", "Violated: the leader's commit rule"),
     ("its votedFor is empty", "votedFor: 1 – –;"),
-    ("the read has failed", "; read: no leader;"),
+    ("has sent its snapshot", "InstallSnapshot term 1 lastIncludedIndex@lastIncludedTerm 2@1 delivered"),
 ];
 
 /// Returns the names of the guide's stories, in the order of their first links.
@@ -30,32 +47,133 @@ fn linked_stories(guide: &str) -> Vec<&str> {
     names
 }
 
-/// Visits every stop, and clicks "Next story" at each end. The page must be opening the first story.
-pub fn follow_the_guide(browser: &Browser) {
-    browser.set_viewport(1366, 625);
+fn wait_for_story(browser: &Browser, name: &str) {
+    let title = format!("Page.run.story.play.ready.find(story => story.name === '{name}').title");
+    browser.wait_until(&format!("location.hash === '#{name}' && {STORY_TEXT}.startsWith({title})"));
+}
 
-    let mut stops = String::new();
-    for name in linked_stories(&manual::read("client/docs/raft.md")) {
-        let title = format!("Page.run.story.play.ready.find(story => story.name === '{name}').title");
-        browser.wait_until(&format!("location.hash === '#{name}' && {STORY_TEXT}.startsWith({title})"));
-        stops += &browser.run_script(include_str!("course.js"));
-        stops.push('\n');
-        click(browser, "Next ");
-    }
-    browser.wait_until(&format!("{STORY_TEXT}.startsWith('Nobody wins')"));
+fn describe_stop(browser: &Browser) -> String {
+    browser.eval("Page.describeStop()")
+}
 
-    for (text, picture) in DECISIVE_STOPS {
-        let stop = stops.lines().find(|stop| stop.contains(text)).expect(text);
+#[track_caller]
+fn assert_stops_show(stops: &[String], expected: &[(&str, &str)]) {
+    for (text, picture) in expected {
+        let stop = stops.iter().find(|stop| stop.contains(text)).expect(text);
         assert!(stop.contains(picture), "this stop does not show {picture:?}: {stop}");
     }
 }
 
+/// Walks through the lessons and back, by keyboard alone. The page must be opening the first lesson. Returns the
+/// description of the last stop.
+pub fn walk_the_lessons(browser: &Browser) -> String {
+    browser.set_viewport(1366, 625);
+    wait_for_story(browser, LESSONS[0]);
+    browser.run_script(include_str!("course.js"));
+    // No animation ends by itself, so of two presses of the space key, the second always skips one.
+    browser.run_script("Page.run.player.pace = () => 1e9");
+
+    let mut stops_by_lesson = Vec::new();
+    for name in LESSONS {
+        wait_for_story(browser, name);
+        let mut stops = vec![describe_stop(browser)];
+        while browser.eval("Page.run.story.isOver()") == "false" {
+            browser.press_keys(&SPACE.repeat(2));
+            stops.push(describe_stop(browser));
+            assert_ne!(stops[stops.len() - 1], stops[stops.len() - 2], "the space key has not skipped the animation");
+        }
+        stops_by_lesson.push(stops);
+        browser.press_keys(SPACE);
+    }
+
+    // Each stop takes one click, and the first one takes the click on "Learn Raft".
+    let stops = stops_by_lesson.concat();
+    let clicks_to_crash = stops.iter().position(|stop| stop.contains("nodes: × t1")).unwrap() + 1;
+    assert!(stops.len() <= 72 && clicks_to_crash <= 25, "{} clicks, {clicks_to_crash} to the crash", stops.len());
+    assert_stops_show(&stops, &LESSON_STOPS);
+
+    for (name, stops) in LESSONS.iter().zip(&stops_by_lesson).rev() {
+        wait_for_story(browser, name);
+        for stop in stops.iter().rev() {
+            assert_eq!(&describe_stop(browser), stop, "on the way back");
+            browser.press_keys(LEFT);
+        }
+    }
+    assert_eq!(describe_stop(browser), stops[0]);
+    stops[stops.len() - 1].clone()
+}
+
+/// Visits every stop of the guide's other stories, and clicks "Next story" at each end.
+fn follow_the_other_stories(browser: &Browser) {
+    click(browser, "all stories");
+    let headings = "[...menu.querySelectorAll('h2')].map(heading => heading.innerText).join()";
+    browser.wait_until(&format!("{headings} === 'Learn Raft,More stories,Other stories,Solve a level'"));
+    let lessons = browser.eval("[...menu.querySelector('ol').querySelectorAll('a')].map(a => a.hash.slice(1)).join()");
+    assert_eq!(lessons, LESSONS.join(","));
+    browser.run_script("menu.querySelector('ul a').click()");
+
+    let mut stops = Vec::new();
+    for name in linked_stories(&manual::read("client/docs/raft.md")) {
+        if !LESSONS.contains(&name) {
+            wait_for_story(browser, name);
+            stops.extend(browser.eval("Page.visitStops()").lines().map(str::to_string));
+            click(browser, "Next ");
+        }
+    }
+    browser.wait_until(&format!("{STORY_TEXT}.startsWith('Nobody wins')"));
+    assert_stops_show(&stops, &OTHER_STOPS);
+}
+
 #[test]
 #[ignore = "long, needs chromedriver"]
-fn live_page_leads_through_the_guide_on_a_quiet_screen() {
+fn live_page_leads_through_the_lessons_and_the_guide_on_a_quiet_screen() {
     let (_cluster, _web, browser) = open_page();
-    click(&browser, "Learn Raft");
-    follow_the_guide(&browser);
+    tab_to(&browser, "Learn Raft");
+    browser.press_keys(ENTER);
+    let last_stop = walk_the_lessons(&browser);
+    assert!(last_stop.ends_with("Your real cluster"), "{last_stop}");
+
+    follow_the_other_stories(&browser);
+    assert_no_page_errors(&browser);
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn controls_bring_back_the_events_and_the_steps_by_line() {
+    let browser = Browser::start();
+    let _client = open_story(&browser, "#figure8");
+    browser.press_keys(&RIGHT.repeat(4));
+    browser.wait_until(&format!("{STORY_TEXT}.includes('(b) node_5 has crashed')"));
+
+    // The rivals at index 2 are uncommitted, and two of their three nodes are down.
+    let cell_style = |node: &str| {
+        let cell = format!("logs.querySelector('[aria-label^=\"{node}, 2@\"]')");
+        browser.eval(&format!("(style => `${{style.borderStyle}} ${{style.background}}`)(getComputedStyle({cell}))"))
+    };
+    assert!(cell_style("node_1").starts_with("dashed oklch("), "{}", cell_style("node_1"));
+    assert_eq!(cell_style("node_1"), cell_style("node_2"));
+    assert_ne!(cell_style("node_1"), cell_style("node_5"));
+
+    click(&browser, "Show the controls");
+    browser.wait_until("ladder.innerText.includes('crash') && !traffic.checkVisibility()");
+    assert_eq!(browser.eval("[...logs.querySelectorAll('th[title]')].filter(at => at.checkVisibility()).length"), "4");
+    assert_eq!(browser.eval("/[#?] /.test(ladder.textContent)"), "false", "the events include the narration");
+
+    let row = "Page.run.tape.rowOf(Page.run.view.pos - 1)";
+    let row_of_stop = browser.eval(row);
+    browser.press_keys(LEFT);
+    browser.wait_until(&format!("{row} === {row_of_stop} - 1"));
+
+    // A story of the reader's own keeps its events, and all columns.
+    browser.run_script("location.hash = '#story.lab.3.._23.One..timer.1.._23.Two..deliver'");
+    browser.wait_until(&format!("{STORY_TEXT}.includes('One') && ladder.innerText.includes('# One')"));
+    assert_eq!(browser.eval("traffic.checkVisibility() || !logs.querySelector('.match').checkVisibility()"), "false");
+
+    browser.run_script("location.hash = '#stale-leader'");
+    wait_for_story(&browser, "stale-leader");
+    browser.press_keys(&RIGHT.repeat(6));
+    browser.wait_until("document.querySelectorAll('.client').length === 2");
+    assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 }
 

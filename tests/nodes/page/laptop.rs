@@ -90,6 +90,7 @@ fn live_page_fits_a_laptop() {
 
     browser.open("about:blank");
     browser.open(&web.url(1, "/#figure7"));
+    click(&browser, "Show the controls");
     browser.wait_until(&format!("{} === 3", count_visible("#logs td.next")));
     assert_no_page_errors(&browser);
 }

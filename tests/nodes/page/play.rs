@@ -8,7 +8,7 @@
 
 use super::*;
 
-const SPACE: &str = " ";
+pub const SPACE: &str = " ";
 const DELETE: &str = "\u{e017}";
 const PAGE_UP: &str = "\u{e00e}";
 const PAGE_DOWN: &str = "\u{e00f}";
@@ -205,6 +205,7 @@ fn figure_8_story_fits_phone_and_can_branch() {
     browser.run_script("history.back()");
     browser.wait_until(&format!("location.hash === '#figure8' && {terms_at_index_2} === '3,3,3,3'"));
     // A message must be at least 24 px wide, so that it can be tapped.
+    click(&browser, "Show the controls");
     click(&browser, "Heartbeat from node_5");
     browser.wait_until("document.querySelector('.message .touch')?.getBoundingClientRect().width >= 24");
 

@@ -100,7 +100,8 @@ fn single_file_page_works_offline_and_matches_client() {
     super::variables::assert_next_index_goes_back(&browser);
 
     browser.run_script("location.hash = '#basics'");
-    super::course::follow_the_guide(&browser);
+    let last_stop = super::course::walk_the_lessons(&browser);
+    assert!(last_stop.ends_with("A real cluster"), "{last_stop}");
 
     // Solve a puzzle. The page must remember the result, even though it was opened from a `file://` URL.
     browser.run_script("location.hash = '#nobody-wins'");
