@@ -323,7 +323,7 @@
         words = `${beats} heartbeat${beats === 1 ? '' : 's'}${senders.length > 1 ? ` of ${senders.length} leaders` : ''}`;
       } else if (row.kind === 'offline') {
         // A cut link also ends connections, although the node keeps running.
-        const reports = this.tape.lines.slice(row.a, row.b + 1);
+        const reports = this.tape.lines.slice(row.a, row.b + 1).filter((line) => line.peer);
         const isOffline = reports.some((line) => line.down || line.kind === 'webLost');
         words = isOffline ? `node_${first.peer} offline` : `disconnected from ${phrases.listIds(reports.map((line) => line.node))}`;
       } else {

@@ -38,6 +38,18 @@
   }
 
   /**
+   * Returns true if a `heal` is known to change nothing. A partition begins with a `heal` of every node, in case some
+   * links are cut already.
+   * @param {Line} heal
+   * @param {import('./types.js').State} state before that line
+   */
+  function isNeedlessHeal(heal, state) {
+    const { firstLine, timerOff } = state.nodes[heal.node - 1];
+    const knowsAllFaults = firstLine?.kind === 'start' && !state.gaps;
+    return knowsAllFaults && heal.keepsLinks && !timerOff;
+  }
+
+  /**
    * Returns true if the line makes a link lose all messages.
    * @param {Line} line
    */
@@ -90,8 +102,8 @@
   }
 
   const lineKinds = {
-    citesActiveLeader, cutsLink, hasClientString, isElected, isNetworkFault, isPause, isRejection, lastEntryOf,
-    stoppedNodeId,
+    citesActiveLeader, cutsLink, hasClientString, isElected, isNeedlessHeal, isNetworkFault, isPause, isRejection,
+    lastEntryOf, stoppedNodeId,
   };
   Object.assign(Page, { lineKinds });
 })();

@@ -1,7 +1,7 @@
 // The tape: all lines in their order, the causes of each line, the rows of the ladder, and the state after any line.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, meaning } = Page;
+  const { fold, lineKinds, meaning } = Page;
   const MAX_LINES = 200000;
   const TRIM = 20000;
   // The most states that are kept, to look back fast.
@@ -187,6 +187,7 @@
         if (line.kind === 'truncate') line.words ||= fold.strings(fold.of(state, line.node), line);
         // A heal that only resumes timers, like the last one of `client split-vote`, is no change of the network.
         if (line.does === 'heal') line.keepsLinks = !fold.hasLinkFault(fold.of(state, line.node));
+        if (line.does === 'heal') line.isNeedless = lineKinds.isNeedlessHeal(line, state);
         // A node that is down has stopped only if it was running before.
         if (line.down) line.isStop = fold.of(state, line.peer).hasRun;
         fold.apply(state, line);
@@ -258,6 +259,7 @@
       for (; pos < lines.length; pos++) {
         const line = lines[pos];
         const last = rows[rows.length - 1];
+        if (line.isNeedless && !this.whole) continue;
         // A step to the row above a sentence also shows that sentence.
         if (this.hidesNarration && meaning.isWords(line)) {
           if (last) last.b = pos;

@@ -57,6 +57,7 @@
  * @property {any} by the parameter of that fault
  * @property {number[]} peers the other ends of the links that the fault affects
  * @property {boolean} keepsLinks the line heals a node that had no fault on any link
+ * @property {boolean} isNeedless the line heals a node that had no fault at all
  * @property {boolean} isStop the line shows that `peer`, which was running, has stopped
  * @property {boolean} unresolved the host name of `peer` does not resolve, so `peer` may still be running
  */

@@ -128,3 +128,27 @@ fn nodes_with_empty_directories_are_a_new_cluster() {
     let steps = walkthrough_captions(&browser);
     assert!(steps.contains("node_1 appended \"grüße\"") && !steps.contains("\"old"), "{steps}");
 }
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn partition_shows_a_heal_only_if_a_link_was_cut() {
+    let mut cluster = stopped_cluster();
+    start_and_elect(&mut cluster, &[1, 2, 3]);
+    let (_web, browser) = open(&cluster);
+    let rows_of =
+        |fault: &str| format!("Page.run.tape.rows.filter(row => Page.run.tape.lines[row.a].does === '{fault}').length");
+
+    // A heal without a row can fall into a row of heartbeats.
+    browser.wait_until("Page.run.tape.rows.at(-1)?.sent > 0");
+    cluster.inject_fault(1, "heal").unwrap();
+    let is_heal_inside_row =
+        "(({ rows, lines }) => rows.some(({ a, b }) => lines.slice(a, b).some(l => l.does === 'heal')))";
+    browser.wait_until(&format!("{is_heal_inside_row}(Page.run.tape)"));
+
+    for (parts, cut_count, heal_count) in [("1", 3, "0"), ("2", 6, "3")] {
+        browser.run_script(&admin_request_script("partition", &format!("{{parts: '{parts}'}}")));
+        browser.wait_until(&format!("{} === {cut_count}", rows_of("cut")));
+        assert_eq!(browser.eval(&rows_of("heal")), heal_count);
+    }
+    assert_no_page_errors(&browser);
+}
