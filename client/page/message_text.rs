@@ -76,7 +76,11 @@ fn fields(body: &Body, variables: &[Variable]) -> Vec<(&'static str, String)> {
         Body::Matched { .. } => fields.push(("success", "true".to_string())),
         Body::Rejected { prev, conflict, .. } => {
             fields.push(("success", "false".to_string()));
-            fields.push(("my log lacks", prev.to_string()));
+            let reason = match conflict {
+                Conflict::Lacks(index) if *index <= prev.index => "my log is too short".to_string(),
+                _ => format!("I lack {prev}"),
+            };
+            fields.push(("because", reason));
 
             if let Conflict::Term(first) = conflict
                 && variables.contains(&Variable::NextIndex)

@@ -23,7 +23,11 @@ fn stops_show_what_their_sentences_are_about() {
     for (name, words, expected) in [
         ("log-repair", "names 3@3", "prevLogIndex@prevLogTerm,value:3@3},{name:entries,value:[]}],state:in flight"),
         ("log-repair", "sends a rejection", "from:[3],to:[1],symbol:✗,kind:AppendEntries reply,term:3"),
-        ("log-repair", "sends a rejection", "value:3@3},{name:hint,value:my entries of term 2 begin at index 2}"),
+        (
+            "log-repair",
+            "sends a rejection",
+            "value:I lack 3@3},{name:hint,value:my entries of term 2 begin at index 2}",
+        ),
         ("log-repair", "its messages are lost", "request:append x,state:failed,answer:no answer"),
         ("denied-vote", "denies the vote", "{name:lastLogIndex@lastLogTerm,value:1@1}],state:delivered"),
         ("denied-vote", "denies the vote", "{name:because,value:my log ends at 2@1}"),
@@ -40,6 +44,7 @@ fn stops_show_what_their_sentences_are_about() {
         // These steps have more than six rows, and the message is among the last.
         ("install-snapshot", "has sent its snapshot", "kind:InstallSnapshot,"),
         ("dead-leader", "two missing entries", "value:[4@2 ADD 2]"),
+        ("dead-leader", "two missing entries", "{name:because,value:my log is too short}"),
         ("wrong-5", "has overwritten", "to:[3],symbol:+"),
         ("figure7", "node_2 lacks", "value:[3@3 SET 5]}],state:lost"),
     ] {

@@ -28,7 +28,7 @@
 
     /**
      * @param {{variables: string[], steps: Step[]} | undefined} narration exists only for a built-in story
-     * @param {number} stepNumber the last line of the story whose effects the page shows in full, counted from 1
+     * @param {number} stepNumber the last line of the story whose effects are to be shown, counted from 1
      * @param {Ring} ring
      */
     show(narration, stepNumber, ring) {
@@ -62,7 +62,7 @@
     const item = make('li', `t${termColor(term)}`);
     item.dataset.state = state;
     item.append(
-      make('span', 'route', `node_${from.join(', ')} to node_${to.join(', ')}`),
+      make('span', 'route', `node_${from.sort().join(', ')} to node_${to.sort().join(', ')}`),
       make('span', 'symbol', symbol),
       make('b', 'kind', kind),
       values,

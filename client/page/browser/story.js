@@ -202,9 +202,9 @@
       const at = this.page.at();
       const messages = this.play.underWay(this.step());
       ring.drawLetters(messages);
-      // A client's answer must not appear before the lines that lead to it.
-      const isStepDone = this.page.tape.lines[at]?.step !== this.step();
-      this.narration.show(this.run.narration, isStepDone ? this.step() : this.step() - 1, ring);
+      // In an animation, a client's answer must not appear before the lines that lead to it.
+      const isMidStep = this.page.player.playing && this.page.tape.lines[at]?.step === this.step();
+      this.narration.show(this.run.narration, isMidStep ? this.step() - 1 : this.step(), ring);
       ring.letters.ariaDisabled = String(this.screen.isFolded);
       ring.drawGrips(state, this.tools.click === 'drop');
       this.tools.show(state, messages.length, Boolean(this.running));

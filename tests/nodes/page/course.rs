@@ -18,7 +18,7 @@ const LESSON_STOPS: [(&str, &str); 12] = [
     ),
     ("names 3@3", "node_1 to node_3 → AppendEntries term 3 prevLogIndex@prevLogTerm 3@3 entries [] in flight;"),
     ("it sends a rejection", "in flight: ✗; votedFor: ; nextIndex: – 4 4; columns: next Index;"),
-    ("it sends a rejection", "success false my log lacks 3@3"),
+    ("it sends a rejection", "success false because I lack 3@3"),
     ("has gone back from 4 to 2", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
     ("The read waits", "entries [] leaderCommit 1 lost;"),
     ("The read waits", "client of node_1 read waiting…;"),
