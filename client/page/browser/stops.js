@@ -2,7 +2,7 @@
 // client/stories/mod.rs lists. A *stop* is a moment at which a story pauses to show a sentence.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { address } = Page;
+  const { address, meaning } = Page;
   /** @typedef {{name: string, group: string, section: string | null}} MenuItem see client/page/play.rs */
 
   /**
@@ -56,5 +56,16 @@
     }
   }
 
-  Object.assign(Page, { goToStop, neighboursOf });
+  /**
+   * Returns true if a step by one row ends at this line. The sentences of a built-in story belong to the row above them,
+   * but each is a step of its own.
+   * @param {any} tape see tape.js
+   * @param {number} index of the line
+   */
+  function endsStep(tape, index) {
+    const isAtSentence = tape.lines.slice(index, index + 2).some(meaning.isWords);
+    return isAtSentence || tape.rows[tape.rowOf(index)]?.b === index;
+  }
+
+  Object.assign(Page, { endsStep, goToStop, neighboursOf });
 })();

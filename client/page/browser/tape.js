@@ -260,7 +260,7 @@
         const line = lines[pos];
         const last = rows[rows.length - 1];
         if (line.isNeedless && !this.whole) continue;
-        // A step to the row above a sentence also shows that sentence.
+        // The row above a sentence is marked while the page shows that sentence.
         if (this.hidesNarration && meaning.isWords(line)) {
           if (last) last.b = pos;
           continue;

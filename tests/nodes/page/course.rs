@@ -159,10 +159,16 @@ fn controls_bring_back_the_events_and_the_steps_by_line() {
     assert_eq!(browser.eval("[...logs.querySelectorAll('th[title]')].filter(at => at.checkVisibility()).length"), "4");
     assert_eq!(browser.eval("/[#?] /.test(ladder.textContent)"), "false", "the events include the narration");
 
-    let row = "Page.run.tape.rowOf(Page.run.view.pos - 1)";
-    let row_of_stop = browser.eval(row);
-    browser.press_keys(LEFT);
-    browser.wait_until(&format!("{row} === {row_of_stop} - 1"));
+    let pos_of_stop = browser.eval("Page.run.view.pos");
+    browser.press_keys(&LEFT.repeat(2));
+    assert_eq!(browser.eval(&format!("{pos_of_stop} - Page.run.view.pos")), "2");
+
+    // These steps skip no sentence, not even where several follow each other.
+    let skipped_sentences = "const { story, step, view } = Page.run;
+        const visited = new Set();
+        for (let count = 0; count < 500; count++) { step(1); visited.add(view.pos); }
+        return story.words.all.slice(5).filter(({ at }) => !visited.has(at + 1)).map(({ words }) => words).join()";
+    assert_eq!(browser.run_script(skipped_sentences), "");
 
     // A story of the reader's own keeps its events, and all columns.
     browser.run_script("location.hash = '#story.lab.3.._23.One..timer.1.._23.Two..deliver'");
