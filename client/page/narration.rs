@@ -85,14 +85,22 @@ fn rows_of(traffic: &Traffic, variables: &[Variable]) -> Vec<Row> {
 
 /// From 0 to 3. Acknowledgements and messages without entries are so frequent that they count little.
 fn importance(sent: &SentMessage) -> u8 {
-    match &sent.message.body {
-        // A rejection changes nextIndex, which no line shows.
-        Body::Rejected { .. } => 3,
-        _ if sent.state == MessageState::Delivered && !sent.has_effect => 0,
-        Body::Matched { .. } => 1,
-        Body::AppendEntries { entries, .. } if entries.is_empty() => 1,
-        _ if sent.state == MessageState::Lost => 2,
-        _ => 3,
+    let body = &sent.message.body;
+    // A rejection changes nextIndex, which no line shows.
+    let has_effect = sent.has_effect || matches!(body, Body::Rejected { .. });
+    let is_routine = match body {
+        Body::AppendEntries { entries, .. } => entries.is_empty(),
+        _ => matches!(body, Body::Matched { .. }),
+    };
+
+    if sent.state == MessageState::Delivered && !has_effect {
+        0
+    } else if is_routine {
+        1
+    } else if sent.state == MessageState::Lost {
+        2
+    } else {
+        3
     }
 }
 
