@@ -104,7 +104,7 @@ pub fn walk_the_lessons(browser: &Browser) -> String {
 }
 
 /// Visits every stop of the guide's other stories, and clicks "Next story" at each end.
-fn follow_the_other_stories(browser: &Browser) {
+pub fn follow_the_other_stories(browser: &Browser) {
     click(browser, "all stories");
     let headings = "[...menu.querySelectorAll('h2')].map(heading => heading.innerText).join()";
     browser.wait_until(&format!("{headings} === 'Learn Raft,More stories,Other stories,Solve a level'"));
@@ -174,6 +174,21 @@ fn controls_bring_back_the_events_and_the_steps_by_line() {
     browser.run_script("location.hash = '#story.lab.3.._23.One..timer.1.._23.Two..deliver'");
     browser.wait_until(&format!("{STORY_TEXT}.includes('One') && ladder.innerText.includes('# One')"));
     assert_eq!(browser.eval("traffic.checkVisibility() || !logs.querySelector('.match').checkVisibility()"), "false");
+
+    // Between two stops, the list has the messages that the picture shows.
+    browser.run_script("location.hash = '#wrong-5'");
+    wait_for_story(&browser, "wrong-5");
+    browser
+        .run_script("Page.run.lookAt(Page.run.tape.lines.find(line => line.kind === 'voteSelf' && line.term === 2))");
+    browser.wait_until("/PreVote reply\\s+term 1/.test(traffic.innerText)");
+
+    // A lesson that was entered backwards does not jump to its end on a reload.
+    browser.run_script("location.hash = '#split-vote'");
+    wait_for_story(&browser, "split-vote");
+    browser.press_keys(LEFT);
+    wait_for_story(&browser, "dead-leader");
+    browser.press_keys(LEFT);
+    browser.wait_until("history.state === null");
 
     browser.run_script("location.hash = '#stale-leader'");
     wait_for_story(&browser, "stale-leader");

@@ -102,6 +102,7 @@ fn single_file_page_works_offline_and_matches_client() {
     browser.run_script("location.hash = '#basics'");
     let last_stop = super::course::walk_the_lessons(&browser);
     assert!(last_stop.ends_with("A real cluster"), "{last_stop}");
+    super::course::follow_the_other_stories(&browser);
 
     // Solve a puzzle. The page must remember the result, even though it was opened from a `file://` URL.
     browser.run_script("location.hash = '#nobody-wins'");
