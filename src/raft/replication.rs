@@ -62,6 +62,9 @@ impl Raft {
         let commit_index = self.config.rules.follower_commit(self.commit_index(), leader_commit, last_new_index);
         self.set_commit_index(commit_index);
 
+        // Extension (`trust.rs`): a peer's notice that this node has lost its data may be outdated by now.
+        self.forget_refusals_if_caught_up(leader_commit);
+
         self.send_matched(leader, last_new_index, round);
     }
 

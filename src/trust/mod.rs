@@ -236,6 +236,11 @@ impl Trust {
         self.refused_by.remove(&peer);
     }
 
+    /// Forgets the refusals of all peers.
+    pub(crate) fn forget_refusals(&mut self) {
+        self.refused_by.clear();
+    }
+
     /// Handles a refusal from `peer`, which expects this node to have `expected_disk`. Returns `None` if the refusal is
     /// ignored. Otherwise returns the message to log, and whether this node must stop voting and starting elections.
     ///
@@ -424,7 +429,7 @@ impl Trust {
         // This node's own readmission ends the refusals of its peers.
         let local_node = self.local.node;
         if self.identity.last_readmission(local_node) > previous.last_readmission(local_node) {
-            self.refused_by.clear();
+            self.forget_refusals();
         }
 
         // Keep only those peers in `untrusted` that the new identity still distrusts.

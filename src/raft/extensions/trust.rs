@@ -96,6 +96,17 @@ impl Raft {
         }
     }
 
+    /// Forgets the peers' refusals if this node has all entries that its leader has committed. A refusal may have been
+    /// delayed across this node's readmission. If it is still right, these entries show that too.
+    pub(in crate::raft) fn forget_refusals_if_caught_up(&mut self, leader_commit: Index) {
+        let has_caught_up = self.commit_index() == leader_commit;
+        // Until a leader has committed an entry of its own term, its commit index may be out of date (§8).
+        let is_from_current_term = self.log.term_at(leader_commit) == self.current_term();
+        if has_caught_up && is_from_current_term {
+            self.trust.forget_refusals();
+        }
+    }
+
     /// Steps down if this node may not vote in this term, because its vote for itself is then invalid.
     fn step_down_if_ineligible(&mut self) {
         if self.role() != Role::Follower
