@@ -97,7 +97,10 @@ impl Raft {
     }
 
     /// Forgets the peers' refusals if this node has all entries that its leader has committed. A refusal may have been
-    /// delayed across this node's readmission. If it is still right, these entries show that too.
+    /// delayed across this node's readmission, and the node can now judge its disk by its own log. If that leader has
+    /// been deposed, the refusal may still be right. The peer then repeats it when it gets this node's next message.
+    ///
+    /// Until a leader sends a request, an outdated refusal stays in effect.
     pub(in crate::raft) fn forget_refusals_if_caught_up(&mut self, leader_commit: Index) {
         let has_caught_up = self.commit_index() == leader_commit;
         // Until a leader has committed an entry of its own term, its commit index may be out of date (§8).
