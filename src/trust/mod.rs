@@ -26,6 +26,9 @@
 //!    vote only from term 3 on, because it may have voted with A in term 2.
 //!
 //! `raft/extensions/trust.rs` calls this module, and acts on its decisions. Neither does any I/O.
+//!
+//! **The specification,** `tests/model/spec.rs`, has all rules in one file, each with its reason. Tests search its
+//! states for a violation of safety, and compare it with this code. If you change a rule here, change it there too.
 
 mod rules;
 

@@ -85,13 +85,22 @@ fn functions_mentioned_in_code_tours_exist() {
     fail_if_any(errors, "A code tour names a function that was renamed or moved. Update the tour.");
 }
 
-/// In the guide, a link such as ``[`propose`, `replicate`](../../src/raft/replication.rs)`` names functions of its
-/// target.
 #[test]
 fn functions_linked_in_the_guide_exist() {
+    check_linked_functions("client/docs/raft.md");
+}
+
+#[test]
+fn functions_linked_in_the_specification_exist() {
+    check_linked_functions("tests/model/spec.rs");
+}
+
+/// In this file, a link such as ``[`propose`, `replicate`](../../src/raft/replication.rs)`` names functions of its
+/// target.
+fn check_linked_functions(path: &str) {
     let mut errors = Vec::new();
     let mut function_count = 0;
-    for link in read("client/docs/raft.md").split("[`").skip(1) {
+    for link in read(path).split("[`").skip(1) {
         let (names, rest) = link.split_once("`](../../").expect("a link to a source file");
         let file = text_before(rest, ")");
 
@@ -104,7 +113,7 @@ fn functions_linked_in_the_guide_exist() {
     }
 
     assert!(function_count >= 15, "only {function_count} functions found: the scanner is broken");
-    fail_if_any(errors, "A function was renamed or moved. Update client/docs/raft.md.");
+    fail_if_any(errors, &format!("A function was renamed or moved. Update {path}."));
 }
 
 fn defines_function(line: &str, name: &str) -> bool {
