@@ -62,7 +62,8 @@ pub enum Rule {
 
     // Rules that safety needs, in the transport. `Raft` relies on its caller for these.
     /// A reply is delivered only to the disk that sent the request. Otherwise a vote for a node with a full log could
-    /// elect the same node with an empty one. `Raft` itself drops the replies that it has not handed over yet.
+    /// elect the same node with an empty one. When a peer's disk changes, `Raft` also drops the replies to that peer
+    /// that it has not yet given to the transport.
     /// [`encode_into`](../../src/node/peers/link.rs), [`check_sender`](../../src/raft/extensions/trust.rs)
     ReplyOnlyToSameDisk,
     /// Once a node has sent a hello that names its Readmit, it drops the messages that it had queued before. Otherwise
@@ -99,12 +100,13 @@ pub enum Rule {
     OneReadmitAtATime,
 
     // Exceptions to the rules above. Safety does not need them, but without them a cluster could stay unavailable.
-    /// A node trusts a hello that names a newer Readmit than the node knows to be committed. Otherwise a node that has
-    /// missed a Readmit would never accept the readmitted node as its leader.
+    /// A node trusts a hello that names a newer Readmit than the node knows to be committed, unless an even newer one
+    /// is pending. Otherwise a node that has missed a Readmit would never accept the readmitted node as its leader.
     /// [`distrust_reason`](../../src/trust/mod.rs)
     TrustNewerReadmission,
-    /// Despite a pending Readmit, a node trusts the old disk if that has an entry of a later term. The Readmit may
-    /// never be committed, and the old disk may return. If it then leads, it must be able to overwrite the Readmit.
+    /// Despite a pending Readmit, a node accepts a request from the old disk if the request proves that this disk has
+    /// an entry of a later term. The Readmit may never be committed, and the old disk may return. If it then leads, it
+    /// must be able to overwrite the Readmit.
     /// [`distrust_reason`](../../src/trust/mod.rs)
     TrustLaterLog,
     /// Whatever its own log says about its disk, a node may vote if the candidate knows that this disk's Readmit is
@@ -220,7 +222,7 @@ pub struct Message {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// `disk` is the receiver's disk, if the candidate knows that a Readmit for it is committed.
+    /// `disk` is from the receiver's last Readmit that the candidate knows to be committed, if any.
     RequestVote { last: EntryId, disk: Option<DiskId> },
     /// The reply that grants a vote.
     Vote,
@@ -302,7 +304,7 @@ impl Node {
 
         let claimed_readmit = if rules.has(Rule::TrustNewerReadmission) { sender.since } else { EntryId::ZERO };
 
-        // While its Readmit is pending, a sender is ignored, unless it shows what may have become of that entry.
+        // While its Readmit is pending, a sender is ignored, unless one of two exceptions applies.
         if let Some(pending) = self.pending_readmit(sender.node) {
             let claims_commit = claimed_readmit >= pending.since;
             let has_later_log = rules.has(Rule::TrustLaterLog) && log_term > pending.since.term;
