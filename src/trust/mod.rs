@@ -27,8 +27,9 @@
 //!
 //! `raft/extensions/trust.rs` calls this module, and acts on its decisions. Neither does any I/O.
 //!
-//! **The specification,** `tests/model/spec.rs`, has all rules in one file, each with its reason. Tests search its
-//! states for a violation of safety, and compare it with this code. If you change a rule here, change it there too.
+//! **The specification,** `tests/model/spec.rs`, has the rules for votes and readmission, each with its reason, and
+//! says what it leaves out. Tests search its states for a violation of safety, and compare it with this code. If you
+//! change one of those rules here, change it there too.
 
 mod rules;
 

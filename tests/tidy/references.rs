@@ -95,8 +95,8 @@ fn functions_linked_in_the_specification_exist() {
     check_linked_functions("tests/model/spec.rs");
 }
 
-/// In this file, a link such as ``[`propose`, `replicate`](../../src/raft/replication.rs)`` names functions of its
-/// target.
+/// In the file at `path`, a link such as ``[`propose`, `replicate`](../../src/raft/replication.rs)`` names functions of
+/// its target.
 fn check_linked_functions(path: &str) {
     let mut errors = Vec::new();
     let mut function_count = 0;
