@@ -2,7 +2,7 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, keep, make, say } = Page;
-  const HINT = 'You control the timeouts and the network. Reach the goal of each level in as few moves as you can.';
+  const HINT = 'You control the timeouts and the network. Reach the goal of each puzzle in as few moves as you can.';
   const KEPT = 'levels';
 
   /**

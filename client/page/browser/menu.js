@@ -30,7 +30,7 @@
       ...makeGuideGroup(guideStories),
       ...makeGroup(guideStories.length > 0 ? 'Other stories' : 'Watch a story', otherStories, 'ul'),
     ];
-    const levelGroup = makeGroup('Solve a level', stories.filter((story) => story.group === 'level'), 'ol');
+    const levelGroup = makeGroup('Solve a puzzle', stories.filter((story) => story.group === 'level'), 'ol');
 
     if (levelsFirst) {
       box.replaceChildren(...levelGroup, ...storyGroups);

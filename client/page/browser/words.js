@@ -136,14 +136,14 @@
       this.go.classList.toggle('main', !this.answers.firstChild);
       this.next.hidden = !end || !next;
       this.next.classList.toggle('main', this.branch.hidden && (Boolean(this.goal) || one?.at === pos - 1));
-      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${next.group === 'level' ? 'level' : progress ? 'lesson' : 'story'}: ${next.title}` });
+      if (next) Object.assign(this.next, { href: `#${next.name}`, textContent: `Next ${next.group === 'level' ? 'puzzle' : progress ? 'lesson' : 'story'}: ${next.title}` });
       // If the button with the focus is gone, the one that goes on gets the focus.
       const at = document.activeElement;
       if (held && !(this.box.contains(at) && at.getClientRects().length)) (this.go.hidden ? this.next : this.go).focus();
     }
 
     home() {
-      const link = make('a', '', this.goal ? 'all levels' : 'all stories');
+      const link = make('a', '', this.goal ? 'all puzzles' : 'all stories');
       link.href = this.goal ? '#levels' : '#start';
       return link;
     }

@@ -107,7 +107,7 @@ pub fn walk_the_lessons(browser: &Browser) -> String {
 pub fn follow_the_other_stories(browser: &Browser) {
     click(browser, "all stories");
     let headings = "[...menu.querySelectorAll('h2')].map(heading => heading.innerText).join()";
-    browser.wait_until(&format!("{headings} === 'Learn Raft,More stories,Other stories,Solve a level'"));
+    browser.wait_until(&format!("{headings} === 'Learn Raft,More stories,Other stories,Solve a puzzle'"));
     let lessons = browser.eval("[...menu.querySelector('ol').querySelectorAll('a')].map(a => a.hash.slice(1)).join()");
     assert_eq!(lessons, LESSONS.join(","));
     browser.run_script("menu.querySelector('ul a').click()");

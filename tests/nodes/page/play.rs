@@ -361,10 +361,10 @@ fn level_shows_move_count_and_saves_result() {
     click(&browser, "Start again");
     browser
         .wait_until(&format!("!{STORY_TEXT}.includes('so far') && {STORY_TEXT}.includes('Goal: elect two leaders')"));
-    click(&browser, "all levels");
+    click(&browser, "all puzzles");
     browser.wait_until(&format!("/Twins ✓ \\d+ moves/.test({MENU_TEXT})"));
     assert_eq!(browser.eval(&format!("{MENU_TEXT}.match(/✓/g).length")), "1");
-    assert!(browser.eval(MENU_TEXT).starts_with("Solve a level"));
+    assert!(browser.eval(MENU_TEXT).starts_with("Solve a puzzle"));
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);
 }
