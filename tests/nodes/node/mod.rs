@@ -1,4 +1,4 @@
-//! Tests the `node` program: its settings, timers, log output, injected faults, XML-RPC and handling of bad input.
+//! Tests the `node` program: its settings, threads, timers, log output, injected faults, XML-RPC and bad input.
 
 mod bad_input;
 mod deadlines;
@@ -6,5 +6,7 @@ mod faults;
 pub mod lab_client;
 mod log_lines;
 mod settings;
+#[cfg(target_os = "linux")]
+mod threads;
 mod timers;
 mod wrong_peers;

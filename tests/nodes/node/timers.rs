@@ -73,16 +73,3 @@ fn election_timeouts_are_random_within_their_range() {
     let different = first.iter().zip(&second).filter(|(a, b)| a.abs_diff(**b) > 15).count();
     assert!(different >= 3, "two nodes have the same timeouts: {first:?}, {second:?} ms");
 }
-
-#[test]
-#[cfg(target_os = "linux")] // thread names are read from /proc
-fn listener_and_timers_have_their_own_threads() {
-    let cluster = TestCluster::start(1);
-    for name in ["listener", "election-timer", "heartbeat"] {
-        cluster.wait_until(&format!("the thread {name} runs"), || {
-            let threads = std::fs::read_dir(format!("/proc/{}/task", cluster.pid(1))).ok()?.flatten();
-            let mut names = threads.filter_map(|thread| std::fs::read_to_string(thread.path().join("comm")).ok());
-            names.find(|found| found.trim_end() == name)
-        });
-    }
-}
