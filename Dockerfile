@@ -4,8 +4,8 @@ FROM docker.io/library/rust:1.95-slim-bookworm AS build
 WORKDIR /raft-lab
 # .dockerignore selects the files.
 COPY . .
-# Optimizing the crate of the `client` binary would take half of the build time. The library is optimized, and with it
-# the nodes. Level 0 turns on debug assertions and overflow checks, unless debug assertions are turned off explicitly.
+# The node and the library are optimized. The crate of the `client` binary is not, which halves the build time.
+# Level 0 turns on debug assertions and overflow checks, unless debug assertions are turned off explicitly.
 RUN cargo build --release --locked --offline --bin node \
  && cargo rustc --release --locked --offline --bin client -- -C opt-level=0 -C debug-assertions=off
 
