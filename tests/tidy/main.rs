@@ -7,6 +7,7 @@
 //! - `references.rs`: no reference to a file, function or heading that does not exist.
 //! - `shell_commands.rs`: the commands in the manual and in messages work in every user's shell.
 //! - `pages.rs`: README.md lists each page, a word has one definition, and a warning precedes a deletion.
+//! - `repairs.rs`: each repair of a node's data reads from top to bottom.
 //! - `log_excerpt.rs`: the log lines in README.md are unedited.
 //!
 //! `project.rs` reads the files, and `rust_source.rs` scans Rust code.
@@ -17,6 +18,7 @@ mod log_excerpt;
 mod pages;
 mod project;
 mod references;
+mod repairs;
 mod repository;
 mod rust_source;
 mod shell_commands;
