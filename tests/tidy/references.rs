@@ -168,7 +168,9 @@ fn anchor_of(heading_line: &str) -> String {
 fn pages_and_sections_named_in_code_exist() {
     let mut errors = Vec::new();
     let mut section_count = 0;
-    for (path, text) in read_files(&["src", "client", "docker-compose.yml"], &[".rs", ".js", ".yml", "Dockerfile"]) {
+    let locations = ["src", "client", "docker-compose.yml", "Dockerfile", ".env"];
+    let suffixes = [".rs", ".js", ".py", ".html", ".txt", ".yml", "Dockerfile", ".env"];
+    for (path, text) in read_files(&locations, &suffixes) {
         let words = words_without_markup(&text);
         for (index, word) in words.iter().enumerate() {
             let Some(page) = page_path_at_start_of(word) else { continue };
@@ -182,7 +184,7 @@ fn pages_and_sections_named_in_code_exist() {
         }
     }
 
-    assert!(section_count >= 7, "only {section_count} sections found: the scanner is broken");
+    assert!(section_count >= 15, "only {section_count} sections found: the scanner is broken");
     fail_if_any(errors, "Keep the page or heading, because the messages of released versions may name it, too.");
 }
 
@@ -196,7 +198,7 @@ fn words_without_markup(text: &str) -> Vec<String> {
 
 /// Returns `client/docs/log.md` for a word such as `client/docs/log.md).`.
 fn page_path_at_start_of(word: &str) -> Option<String> {
-    if !["client/", "src/", "tests/"].iter().any(|dir| word.starts_with(dir)) {
+    if !["client/", "src/", "tests/", "README.md"].iter().any(|start| word.starts_with(start)) {
         return None;
     }
 

@@ -1,7 +1,8 @@
 //! Checks that somebody under stress can follow the repairs in client/docs/data.md.
 
 use crate::fail_if_any;
-use crate::project::read;
+use crate::project::{read, read_files};
+use crate::rust_source::non_test_code;
 
 const PAGE: &str = "client/docs/data.md";
 
@@ -11,6 +12,26 @@ fn survivable_losses_are_stated_before_the_first_deletion() {
     let (before, _) = page.split_once("\n## Which losses the cluster survives\n").expect("the section exists");
 
     assert!(!before.contains("```"), "move the section above the first command of {PAGE}");
+}
+
+/// The table at the top of the page leads from the words of an error message to its repair.
+#[test]
+fn messages_have_the_words_that_the_table_quotes() {
+    let mut code = String::new();
+    for (path, text) in read_files(&["src"], &[".rs"]) {
+        code += &non_test_code(&path, &text);
+    }
+    // A string literal can continue on the next line, after a backslash.
+    let code = Vec::from_iter(code.split_whitespace().filter(|word| *word != "\\")).join(" ");
+
+    let page = read(PAGE);
+    let (introduction, _) = page.split_once("\n## ").expect("the page has sections");
+    let table: String = introduction.lines().filter(|line| line.starts_with('|')).collect();
+    let quotes = Vec::from_iter(table.split('`').skip(1).step_by(2));
+    assert!(quotes.len() >= 7, "only {quotes:?} found: the scanner is broken");
+
+    let errors = quotes.into_iter().filter(|quote| !code.contains(quote)).map(str::to_owned).collect();
+    fail_if_any(errors, &format!("No message has these words, which {PAGE} quotes. Keep them in the message."));
 }
 
 /// A repair is a section with numbered steps. A link in a step makes the reader leave it.
