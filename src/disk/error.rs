@@ -29,11 +29,9 @@ impl fmt::Display for DiskError {
 
 impl std::error::Error for DiskError {}
 
-/// The advice for corrupt data. Assumes that the rest of the cluster is healthy. `client readmit` makes the cluster
-/// accept a node that has lost its data.
-const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start. If the other nodes are healthy, move \
-                              the directory away (with Docker: its volume), start with an empty one, and run \
-                              `client readmit N`";
+/// The advice for corrupt data. The repair depends on the state of the other nodes, which this node cannot see.
+const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start. Keep its files, and do not replace \
+                              them with a backup; see \"A lost disk\" in client/docs/data.md";
 
 const HELP_OTHER_VERSION: &str = "another version wrote this file; run that version. No data was lost or changed";
 

@@ -18,6 +18,8 @@
 // `Disk`, `Snapshot`, `Fault` or `Error`, or `Reason::Other` for a change of role or term. If the web page must
 // interpret the text, add a template for the text to `notice.rs`, and its JSON form to `client/page/details.rs`.
 
+#[doc(hidden)]
+pub mod advice;
 mod cause;
 mod cause_lines;
 pub(crate) mod days;

@@ -37,6 +37,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::event::Reason;
+use crate::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP, lost_disk_help, readmit_commands};
 use crate::types::message::{Body, Message};
 use crate::types::{
     ClusterId, Command, Disk, DiskId, Distrust, Entry, EntryId, Hello, Identity, Index, Names, NodeId, Term, majority,
@@ -198,7 +199,7 @@ impl Trust {
         // Never answer a refusal with a refusal, or two nodes could exchange them forever.
         let is_refusal = message.is_some_and(|message| matches!(message.body, Body::Refused { .. }));
         let expected_disk = if is_refusal { None } else { self.registered_disk(from.node, disk_entries) };
-        let error = self.untrusted_error(from, reason, disk_entries);
+        let error = self.untrusted_error(from, reason);
         SenderTrust::Untrusted { complaint: Some(error), refuse: expected_disk }
     }
 
@@ -272,10 +273,10 @@ impl Trust {
                 Some(dir) => format!(" in {dir}"),
                 None => String::new(),
             };
+            let help = lost_disk_help(node, &readmit_commands(node));
             format!(
                 "{peer} expects this node to have disk {expected_disk}, but it has disk {local_disk}{location}, so it \
-                 neither votes nor starts elections; help: restore its old data directory or, if a majority still has \
-                 its disks, run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
+                 neither votes nor starts elections; help: {help}"
             )
         } else {
             format!("{peer} does not trust this node's disk, and expects disk {expected_disk}; this may be temporary")
@@ -385,8 +386,10 @@ impl Trust {
     /// Decides an operator's request to readmit `node` with its new disk. `is_leader` refers to this node.
     pub fn decide_readmission(&self, node: NodeId, is_leader: bool, disk_entries: &DiskEntries) -> Readmission {
         // Any node gives this answer, because without a majority there may be no leader to ask.
-        if let Some(error) = self.lost_majority_error(disk_entries) {
-            return Readmission::Cannot(format!("cannot readmit {node}: {error}"));
+        if !self.has_trusted_majority() {
+            return Readmission::Cannot(format!(
+                "cannot readmit {node}: a majority has lost its disks; help: {LOST_MAJORITY_HELP}"
+            ));
         }
         if !is_leader {
             return Readmission::AskLeader;
@@ -401,7 +404,7 @@ impl Trust {
         match self.distrust_reason(hello, UNKNOWN_LOG_TERM, disk_entries) {
             None => Readmission::NotRefused,
             Some(Distrust::OtherCluster) => Readmission::Cannot(format!(
-                "{node} has the data directory of another cluster; start it with its own directory or an empty one"
+                "{node} has the data directory of another cluster; help: {TWO_CLUSTERS_HELP}"
             )),
             Some(_) => Readmission::With(hello.disk.id),
         }
@@ -474,7 +477,7 @@ impl Trust {
     }
 
     /// Returns the error message to log about the untrusted sender `from`.
-    fn untrusted_error(&self, from: &Hello, reason: Distrust, disk_entries: &DiskEntries) -> String {
+    fn untrusted_error(&self, from: &Hello, reason: Distrust) -> String {
         if reason == Distrust::OtherCluster {
             // The two cluster ids differ, so there always is a message.
             return from.cluster_mismatch(&self.hello()).unwrap_or_default();
@@ -482,32 +485,19 @@ impl Trust {
 
         let node = from.node;
         let prefix = format!("{node} connected with unknown disk {}", from.disk.id);
-        match self.lost_majority_error(disk_entries) {
-            Some(majority_error) => format!("{prefix}: ignored; {majority_error}"),
-            None => format!(
-                "{prefix} and is ignored, because it has lost its votes and entries; help: restore its old data \
-                 directory, or run `client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)"
-            ),
+        if !self.has_trusted_majority() {
+            return format!("{prefix}: ignored; a majority has lost its disks; help: {LOST_MAJORITY_HELP}");
         }
+
+        let help = lost_disk_help(node, &readmit_commands(node));
+        format!("{prefix} and is ignored, because it has lost its votes and entries; help: {help}")
     }
 
-    /// Returns an error message if so many nodes have lost their disks that no Readmit can be committed.
-    fn lost_majority_error(&self, disk_entries: &DiskEntries) -> Option<String> {
+    /// Returns false if so many nodes have lost their disks that no Readmit can be committed.
+    fn has_trusted_majority(&self) -> bool {
         let size = self.local.size as usize;
         let trusted_count = size - self.untrusted.len();
-        if trusted_count >= majority(size) {
-            return None;
-        }
-
-        // Do not suggest restoring the old disk of a node that is being readmitted: that disk is no longer trusted.
-        let being_readmitted = self.pending_readmit_node(disk_entries);
-        let restorable = self.untrusted.keys().filter(|node| Some(**node) != being_readmitted);
-        let names: Vec<String> = restorable.map(NodeId::to_string).collect();
-        Some(format!(
-            "a majority has lost its disks; help: restore the old data directory of {}, or start all nodes with empty \
-             ones",
-            names.join(" or ")
-        ))
+        trusted_count >= majority(size)
     }
 
     /// Returns the cluster id, even if its entry is not yet committed.

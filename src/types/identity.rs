@@ -134,8 +134,8 @@ impl Hello {
         }
 
         Some(format!(
-            "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: start each node with its own \
-             data directory, or see \"Data of two clusters\" in client/docs/data.md",
+            "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: delete no data, and see \
+             \"Data of two clusters\" in client/docs/data.md",
             self.node, local.node
         ))
     }

@@ -50,7 +50,8 @@ fn describe_size_mismatch(nodes: &[PolledNode]) -> Option<String> {
     let sizes = describe_disagreement(size_of_each_node)?;
     Some(format!(
         "These nodes are not one cluster: the cluster size is {sizes}; help: start all nodes with the same --peers or \
-         --cluster-size (CLUSTER_SIZE). A node needs an empty data directory to change its size"
+         --cluster-size (CLUSTER_SIZE). Choose the size of the nodes that have your strings, because a node needs \
+         another, empty data directory to change its size. Keep its old one"
     ))
 }
 
@@ -76,8 +77,8 @@ fn describe_cluster_id_mismatch(nodes: &[PolledNode]) -> Option<String> {
     let ids = describe_cluster_ids(nodes, |polled| polled.node.to_string())?;
     Some(format!(
         "These nodes are not one cluster: the cluster ID is {ids}. Either side may hold the only copy of its strings, \
-         so delete no data directory; help: check the addresses in CLUSTER or --cluster. If a node runs in the wrong \
-         directory, restart it in the right one. Otherwise see \"Data of two clusters\" in client/docs/data.md"
+         so delete no data directory; help: check the addresses in CLUSTER or --cluster. If they are right, see \
+         \"Data of two clusters\" in client/docs/data.md"
     ))
 }
 

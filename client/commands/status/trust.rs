@@ -12,6 +12,7 @@
 //! node_1:missing-entry   In node_1's own status: its log has a problem.
 //! ```
 
+use raft_lab::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP, lost_disk_help};
 use raft_lab::types::{Distrust, EntryId, NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
 
@@ -131,12 +132,8 @@ fn describe_untrusted_node(
 
     match untrusted.reason {
         Some(Distrust::OtherDisk) if has_intact_majority => warning("has a new disk", &new_disk_help(options, node)),
-        Some(Distrust::OtherDisk) => {
-            warning("has a new disk (no majority has kept its data)", "restore the old data directory of such a node")
-        }
-        Some(Distrust::OtherCluster) => {
-            warning("has the disk of another cluster", "start it with its own data directory or an empty one")
-        }
+        Some(Distrust::OtherDisk) => warning("has a new disk (no majority has kept its data)", LOST_MAJORITY_HELP),
+        Some(Distrust::OtherCluster) => warning("has the disk of another cluster", TWO_CLUSTERS_HELP),
         Some(Distrust::BeingReadmitted) => warning("is being readmitted", "wait until the leader has committed that"),
         Some(Distrust::NotNamed) => describe_unregistered_node(options, node, statuses),
         None => {
@@ -148,10 +145,8 @@ fn describe_untrusted_node(
 
 fn new_disk_help(options: &Options, node: NodeId) -> String {
     let readmit_command = options.client_command(&format!("readmit {node}"));
-    format!(
-        "its ERROR line names the directory in use. Restart the node with its old data directory or, if that is lost, \
-         run `{readmit_command}`"
-    )
+    let help = lost_disk_help(node, &format!("`{readmit_command}`"));
+    format!("{help}. The node's ERROR line names the directory in use")
 }
 
 /// Returns the line for a node whose disk the log has not registered yet. Unlike the other reasons, this is no loss

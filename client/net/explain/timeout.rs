@@ -107,7 +107,10 @@ fn help_for_known_cause(route: &Route<Connection>, options: &Options) -> Option<
         Audience::Terminal => "Increase --timeout",
         Audience::Http => "Try again",
     };
-    Some(format!("help: the disk of {slow_node} is slow. {how_to_wait_longer}, or move its data to a faster disk"))
+    Some(format!(
+        "help: the disk of {slow_node} is slow. {how_to_wait_longer}, or stop the node and then move its data to a \
+         faster disk"
+    ))
 }
 
 fn usual_help(route: &Route<Connection>, options: &Options) -> String {

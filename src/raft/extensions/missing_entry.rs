@@ -138,8 +138,7 @@ impl Raft {
 
         self.report_error(format!(
             "{notice}. Until it has the entry, it starts no election and waits for {peers}; help: start all nodes, \
-             unless you have just restored a backup. If a node or its disk is gone for good, stop this node and delete \
-             its file `committed`, which gives up the entry. See \"A missing entry\" in client/docs/data.md"
+             unless you have just restored a backup. See \"A missing entry\" in client/docs/data.md"
         ));
     }
 

@@ -1,4 +1,4 @@
-//! Tests that the client's hints fit the addresses that the user has given.
+//! Tests that the client's hints are safe to follow, and fit the addresses that the user has given.
 
 use crate::common::client_harness::{
     FOLLOWER_STATUS, LEADER_STATUS, MockNode, reply_line, run_client, run_until_timeout, unused_address, utf8,
@@ -44,4 +44,14 @@ fn node_with_unreadable_status_is_not_called_another_service() {
     let node = MockNode::new(|_| reply_line("status node=node_1 role=witness"));
     let output = run_client(&[&node.address], &["status"]);
     assert!(utf8(&output.stdout).contains("cannot parse the node's status: "), "{output:?}");
+}
+
+#[test]
+fn status_advises_no_deletion_for_the_disk_of_another_cluster() {
+    let status = LEADER_STATUS.replace("untrusted=none", "untrusted=node_2:other-cluster");
+    let node = MockNode::with_status(&status, |_| reply_line("end-of-faults"));
+
+    let output = run_client(&[&node.address], &["status"]);
+    let warning = "node_2 has the disk of another cluster and is not trusted; help: delete no data, and see";
+    assert!(utf8(&output.stdout).contains(warning), "{output:?}");
 }

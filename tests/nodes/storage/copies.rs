@@ -123,8 +123,8 @@ fn restore_works_after_deleting_mismatched_committed_file() {
 }
 
 /// Copies an old backup over a data directory that has a newer snapshot. The node removes the backup's files as
-/// obsolete, and must log their names. The log message advises restoring into an empty directory, so the test checks
-/// that this works.
+/// obsolete, and must log their names. The log message refers to the manual, which restores into an empty directory,
+/// so the test checks that this works.
 #[test]
 fn node_reports_removing_files_of_older_backup() {
     let mut cluster = TestCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "1000")]);
@@ -140,7 +140,7 @@ fn node_reports_removing_files_of_older_backup() {
     cluster.start_node(1);
     cluster.wait_for_log_lines(
         1,
-        ": removed wal.1, which snapshot.2 replaces. If the removed files came from a backup",
+        ": removed wal.1, which snapshot.2 replaces. That is harmless, unless you have just copied a backup here",
         1,
     );
 
@@ -169,5 +169,6 @@ fn leader_reports_two_processes_with_copied_directory() {
     let lines = cluster.log_lines_with(leader, &expected);
     let _ = process.kill().and_then(|()| process.wait());
     assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", lines[0]);
+    assert!(lines[0].contains("help: stop the one that was started on the copy"), "{}", lines[0]);
     cluster.append("the rest goes on");
 }

@@ -189,7 +189,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
             &five_peers,
             &free_address,
             &node_1_dir,
-            &["node_1 of 3", "node_1 of 5", "--cluster-size 3", "To delete all strings instead"],
+            &["node_1 of 3", "node_1 of 5", "--cluster-size 3", "To delete all strings and keys instead"],
         ),
         #[cfg(target_os = "linux")]
         (

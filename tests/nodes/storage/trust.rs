@@ -85,8 +85,16 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
         cluster.wait_for_log_lines(node, &format!("node_{follower} connected with unknown disk"), 1);
     }
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
-    let help = "Restart the node with its old data directory or, if that is lost, run `";
-    assert!(client_harness::utf8(&status.stdout).contains(help), "{status:?}");
+
+    // The other nodes would trust a backup of the directory, although it lacks votes and entries.
+    let help = format!(
+        "help: restart node_{follower} with the directory that it used before, if that is unchanged, but never with a \
+         backup or a copy"
+    );
+    assert!(client_harness::utf8(&status.stdout).contains(&help), "{status:?}");
+    for node in 1..=3 {
+        cluster.wait_for_log_lines(node, &help, 1);
+    }
 }
 
 #[test]
@@ -102,11 +110,11 @@ fn different_cluster_sizes_are_named_in_the_log_output_and_by_status() {
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let notes = Vec::from_iter(client_harness::utf8(&status.stdout).lines().skip(4));
     let expected = format!("the cluster size is 1 on node_1, 3 on node_2 and node_3; {help}");
-    assert!(matches!(notes[..], [note] if note.contains(&expected)), "{status:?}");
+    assert!(matches!(notes[..], [note] if note.contains(&expected) && note.contains("Keep its old one")), "{status:?}");
 }
 
-/// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The error messages must
-/// advise the user to restore an old data directory.
+/// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The survivor may then have
+/// the only copy of the strings, so the error messages must not advise a deletion.
 #[test]
 fn recovery_from_two_lost_disks_needs_one_old_disk() {
     let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
@@ -120,7 +128,7 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
             .unwrap_or_else(|e| panic!("{e}"));
     }
     wiped.iter().for_each(|node| cluster.start_node(*node));
-    let hint = "restore the old data directory of";
+    let hint = "help: delete no data, and see \"A single surviving node\"";
     cluster.wait_until("the survivor logs help for both nodes", || {
         let errors = cluster.log_lines_with(survivor, " ERROR ");
         let has_hint = |event_text: String| errors.iter().any(|line| line.contains(hint) && line.contains(&event_text));
