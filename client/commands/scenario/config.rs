@@ -83,7 +83,7 @@ impl<'a> ScenarioConfig<'a> {
             return Err(Failure::Usage(format!("{name} needs nodes with pre-vote; {help}")));
         }
         if !needs_pre_vote && self.pre_vote {
-            let alternative = "start them with PRE_VOTE=off and pass --pre-vote off";
+            let alternative = "pass --pre-vote off if your nodes run with that setting";
             return Err(Failure::Usage(format!("{name} needs nodes without pre-vote; {help}, or {alternative}")));
         }
         Ok(())

@@ -41,7 +41,7 @@ Options:
                    FAULTS=on and as many nodes as the story. If the nodes have
                    non-default timers, pass the same values here
   --cluster LIST   Like --live, with the nodes at these addresses
-  --pre-vote off   Required if the running nodes have pre-vote off
+  --pre-vote off   The running nodes have pre-vote off. Some stories need that
   --lab-timers     Use the default timers of a node: election timeout 6-10 s,
                    heartbeat every 2 s
   --election-timeout-ms, --heartbeat-interval-ms

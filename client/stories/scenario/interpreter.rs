@@ -19,8 +19,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_lab::event::{Event, EventKind};
 use raft_lab::play::{Instruction, Line};
-use raft_lab::types::{Command, EntryId, NodeId, Term};
+use raft_lab::types::{Command, EntryId, NodeId, Role, Term};
 use raft_lab::wire::client::Request;
 use raft_lab::wire::fault::Fault;
 
@@ -41,6 +42,8 @@ pub struct Interpreter<'a> {
     /// The highest log index and term in the cluster before the story. A story is written for a new cluster, so these
     /// values are added to the indexes and terms that it mentions.
     story_base: EntryId,
+    /// Whether the story's comments and questions are printed.
+    is_narrating: bool,
 }
 
 pub struct FinishedStory {
@@ -55,18 +58,23 @@ impl Interpreter<'_> {
             faults: StoryFaults::new(story.size),
             claims: ClaimChecker::default(),
             story_base: EntryId::ZERO,
+            is_narrating: true,
         };
 
         for (index, line) in story.lines.iter().enumerate() {
             let later_lines = &story.lines[index + 1..];
             match &line.says {
                 Instruction::Lab { .. } => interpreter.prepare_cluster(story)?,
+                Instruction::Words(_) | Instruction::Question(..) if !interpreter.is_narrating => {}
                 Instruction::Words(comment) => interpreter.print_comment(comment)?,
                 Instruction::Question(question, choices) => interpreter.ask_question(question, choices)?,
                 Instruction::Claim(claim) => {
                     interpreter.claims.check(interpreter.harness, claim, line, interpreter.story_base)?;
                 }
-                _ => interpreter.run_command(line, later_lines)?,
+                _ => {
+                    interpreter.run_command(line, later_lines)?;
+                    interpreter.check_narration(story)?;
+                }
             }
         }
 
@@ -130,9 +138,7 @@ impl Interpreter<'_> {
     fn restart_leader(&mut self, leader: NodeId) -> ScenarioResult {
         let announcement = format!("A story begins without a leader. {leader} does not step down, so it is restarted.");
         self.harness.narrator.print_paragraph(&announcement)?;
-        if self.harness.check_quorum_timeout.is_some() {
-            self.harness.narrator.print_paragraph("Another client may be reading. Stop it if the story fails.")?;
-        }
+        self.explain_remaining_leader()?;
 
         self.harness.kill(&[leader])?;
         self.harness.restart(&[leader])?;
@@ -140,7 +146,40 @@ impl Interpreter<'_> {
         self.faults.wait_until_connected(self.harness)
     }
 
+    /// Says why the leader has not stepped down, if the story has waited for that.
+    fn explain_remaining_leader(&mut self) -> ScenarioResult {
+        let Some(timeout) = self.harness.check_quorum_timeout else { return Ok(()) };
+        let statuses = self.harness.wait_for_statuses()?;
+
+        // The timers are paused, so only a client's request makes the leader contact the followers.
+        let silence = find_leader_status(&statuses).and_then(|status| status.heard);
+        let explanation = if silence.is_some_and(|elapsed| elapsed <= timeout) {
+            "Another client may be reading. Stop it if the story fails."
+        } else {
+            "That is normal with PRE_VOTE=off. To skip the wait, pass --pre-vote off."
+        };
+        self.harness.narrator.print_paragraph(explanation)?;
+        Ok(())
+    }
+
     // ---- comments and questions ----------------------------------------------------------------
+
+    /// Turns the narration off if it is written for pre-vote, and the nodes turn out to run without. A node's status
+    /// does not have that setting, but its first election shows it.
+    fn check_narration(&mut self, story: &RunnableStory) -> ScenarioResult {
+        if !self.is_narrating || story.pre_vote != Some(true) {
+            return Ok(());
+        }
+
+        let mut events = self.harness.lines.events_since(self.claims.story_start_line);
+        if events.any(skips_pre_vote) {
+            self.is_narrating = false;
+            self.harness.narrator.print_comment(
+                "This story needs pre-vote, but your nodes have it off. It may fail, and its comments are left out.",
+            )?;
+        }
+        Ok(())
+    }
 
     fn print_comment(&self, comment: &str) -> ScenarioResult {
         let comment = offset_terms_and_indexes(comment, self.story_base);
@@ -236,6 +275,12 @@ impl Interpreter<'_> {
         };
         requests::send_read(self.harness, node, instruction, request)
     }
+}
+
+/// With pre-vote, only a pre-candidate becomes a candidate.
+fn skips_pre_vote(event: &Event) -> bool {
+    let EventKind::State { from, .. } = event.fact else { return false };
+    event.role == Role::Candidate && from != Role::PreCandidate
 }
 
 /// Returns true if the instruction may make a node send messages, and does not itself deliver them.

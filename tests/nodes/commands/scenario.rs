@@ -187,6 +187,29 @@ fn scenario_restarts_leader_that_cannot_step_down() {
     assert_eq!(cluster.log_lines_with(leader, " START ").len(), 2);
 }
 
+/// The client gets no `--pre-vote off` here, as in README's command.
+#[test]
+fn scenario_tells_the_truth_about_nodes_without_pre_vote() {
+    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+    cluster.wait_for_leader();
+
+    let story = "lab 3 pre-vote=on\ntimer 1\n# node_1 fragt zunächst.\ndeliver\nsee 1: LEADER STATE\n";
+    let arguments = ["--cluster", &cluster.peer_list(), "scenario", "-"];
+    let output = run_client(&[&arguments[..], &SLOW_TIMER_FLAGS].concat(), story.as_bytes());
+
+    let text = combined_output(&output);
+    assert!(output.status.success(), "{text}");
+    assert!(text.contains("That is normal with PRE_VOTE=off") && !text.contains("Another client"), "{text}");
+    assert!(text.contains("This story needs pre-vote") && !text.contains("zunächst"), "{text}");
+}
+
+#[test]
+fn story_that_needs_pre_vote_is_narrated_on_nodes_that_have_it() {
+    let story = "lab 3 pre-vote=on\ntimer 1\ndeliver\n# node_1 führt.\nsee 1: LEADER STATE\n";
+    let text = combined_output(&run_client(&["scenario", "-"], story.as_bytes()));
+    assert!(text.contains("node_1 führt.") && !text.contains("needs pre-vote"), "{text}");
+}
+
 /// Each linearizable read makes the leader send heartbeats, even while its timers are paused. So it never steps down.
 #[test]
 fn scenario_runs_while_another_client_reads() {
