@@ -133,6 +133,21 @@ fn manual_lists_every_story_and_level() {
     }
 }
 
+/// `client scenario --live` narrates a story without a setting for pre-vote on nodes that have it on or off. So a comment
+/// that mentions a pre-vote must not simply say that one happens.
+#[test]
+fn scenarios_for_either_setting_do_not_assume_pre_vote() {
+    let qualifiers = ["by default", "with pre-vote", "a pre-vote, unlike a vote"];
+
+    for story in super::SCENARIOS.iter().filter(|story| !story.text.contains(" pre-vote=")) {
+        for line in story.text.to_lowercase().lines() {
+            let mentions_pre_vote = line.contains("pre-vote") || line.contains("pre-cand");
+            let is_qualified = qualifiers.iter().any(|qualifier| line.contains(qualifier));
+            assert!(!mentions_pre_vote || is_qualified, "{}: {line}", story.name);
+        }
+    }
+}
+
 #[test]
 fn stories_have_small_steps_and_state_their_rule() {
     // A single `deliver` among five nodes can print almost this many.

@@ -29,9 +29,9 @@ use crate::terminal::output::Failure;
 const MIN_CANDIDATES: usize = 2;
 
 const PRE_VOTE_COMMENT: &str =
-    "# Next: with pre-vote on (the default), each node first asks whether the others would vote for it.";
+    "# Next: they ask for votes. With pre-vote (the default), each first asks whether the others would vote for it.";
 const VOTE_COMMENT: &str =
-    "# The nodes that timed out are now candidates. Next: the RequestVote messages and replies are delivered.";
+    "# The nodes that timed out are candidates. Next: any RequestVote messages and replies that remain are delivered.";
 
 /// The role of each node in the split vote.
 pub struct SplitPlan {

@@ -60,6 +60,8 @@ fn faults_are_described_logged_and_shown_in_status() {
         let stdout = expect_success(&cluster, &[&["fault", "1"], arguments].concat());
         let lines: Vec<_> = stdout.lines().collect();
         assert!(lines[0].starts_with(&format!("node_1: {fault_text}: ")) && lines[0].contains(description), "{stdout}");
+        // The client does not know whether the nodes use pre-vote.
+        assert!(!stdout.replace("pre-candidate or candidate", "").contains("pre-candidate"), "{stdout}");
         assert!(lines.len() == 2 && lines[1].starts_with(&format!("  the node logs \"FAULT {fault_text}")), "{stdout}");
         cluster.wait_until(fault_text, || {
             cluster.log_lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
