@@ -537,7 +537,7 @@ fn image_is_set_up_correctly(_: &ComposeCluster) {
     // nodes that `client cluster` has started on localhost.
     let command = "docker run --rm --network none raft-lab env -u RAFT_LAB_IMAGE client status";
     let stderr = String::from_utf8_lossy(&run_in_shell(command, "").stderr).into_owned();
-    assert!(stderr.contains("127.0.0.1:26001: no `client cluster` is running"), "{stderr}");
+    assert!(stderr.contains("127.0.0.1:26001: no node answers"), "{stderr}");
     // The hint for a denied file must also help a user who has already passed `-u`.
     let stderr = run_in_shell("docker exec -u 1000 node_1 client verify /data/wal.1", "").stderr;
     let stderr = String::from_utf8_lossy(&stderr);

@@ -114,10 +114,11 @@ fn no_cluster_error(first_port: u16) -> Failure {
     Failure::Failed(format!(
         "no cluster found, so nothing was sent
   node_1: name does not resolve
-  127.0.0.1:{first_port}: no `client cluster` is running
+  127.0.0.1:{first_port}: no node answers
 help: with Docker, run `docker compose up`, then `docker exec lab client …`
-help: without Docker, run `client cluster` in another terminal. If it uses other
-      ports, set CLUSTER to the value that it prints"
+help: without Docker, if `client cluster` is already running, type `start N` in
+      its terminal. Otherwise run `client cluster` in another terminal
+help: if the nodes use other ports, list them in --cluster or CLUSTER"
     ))
 }
 
@@ -160,5 +161,14 @@ mod tests {
         // must ignore the reply.
         let error = discover_local(spawn_fake_node_1() - 1, DISCOVERY_TIMEOUT).unwrap_err();
         assert!(error.message().contains("`client cluster` in another terminal"), "{}", error.message());
+    }
+
+    /// A running `client cluster` has no open node port while all its nodes are stopped.
+    #[test]
+    fn error_without_any_answer_allows_for_stopped_nodes() {
+        let error = no_cluster_error(FIRST_LOCAL_PORT);
+        for part in ["127.0.0.1:26001: no node answers\n", "is already running, type `start N`"] {
+            assert!(error.message().contains(part), "{}", error.message());
+        }
     }
 }
