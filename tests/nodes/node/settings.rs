@@ -186,3 +186,14 @@ fn disabling_marks_affects_only_standard_output() -> std::io::Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn example_in_the_help_gives_the_client_the_addresses_of_its_nodes() {
+    let help = String::from_utf8(run_node(&["--help"], &[]).stdout).unwrap();
+    let (_, example) = help.split_once("Example").expect("the help has an example");
+    let value_of = |option| example.split_whitespace().skip_while(|word| *word != option).nth(1).expect(option);
+
+    let peers = value_of("--peers").split(',');
+    let addresses = Vec::from_iter(peers.map(|peer| peer.split_once('=').unwrap().1));
+    assert_eq!(value_of("--cluster"), addresses.join(","));
+}
