@@ -88,6 +88,16 @@ pub fn no_lines_error(logs: &Logs) -> String {
     }
 
     let file_names = logs.files.join(", ");
+
+    // Without containers, `docker compose logs` prints nothing, or one line of its own.
+    if logs.skipped > 1 {
+        return format!(
+            "{file_names} contains no log lines, only other text. The short format of `client cluster` and `client \
+             watch`, and the table of `client columns`, cannot be read. On a terminal, `client cluster` starts by \
+             naming a file with the full log output; {SAVE_HINT}"
+        );
+    }
+
     format!(
         "{file_names} contains no log lines. Check a running cluster with `{CHECK_COMMAND}`. `docker compose down` and \
          a start with new settings both discard the output; {SAVE_HINT}"

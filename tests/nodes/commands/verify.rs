@@ -302,6 +302,8 @@ fn log_examples_in_manual_have_valid_marks() {
 #[test]
 fn invalid_arguments_or_input_are_rejected() {
     let valid_output = valid_output();
+    let short_format = "11:06:01 node_1 F t0 START node_1 of 3, …\n11:06:01 node_2 F t0 START node_2 of 3, …\n";
+    let table = "time (UTC)   node_1\n07:28:12.417 │ F t0 START node_1 of 3, election\n";
     let (one_line, ten_nodes) =
         (valid_output.replace('\n', " "), valid_output.lines().next().unwrap().replace("of 3", "of 10"));
     for (arguments, input, expected_error) in [
@@ -312,6 +314,8 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["-"], "", "(stdin) contains no log lines. Check a running cluster with `docker compose logs |"),
         // docker-compose prints this when there is no container.
         (&["-"], "Attaching to \n", "the output; see \"How to save the log output\""),
+        (&["-"], short_format, "only other text. The short format of `client cluster`"),
+        (&["-"], table, "the table of `client columns`, cannot be read"),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
         (&["-"], "GIF89a", "an image"),
