@@ -305,6 +305,20 @@ fn new_directory_is_created_and_reopened() {
 }
 
 #[test]
+fn backup_in_a_subdirectory_is_reported_once() {
+    let dir = TempDir::new();
+    let backup = dir.0.join("Zoë's backup");
+    open(&backup, NODE, CLUSTER_SIZE).unwrap();
+    fs::create_dir(dir.0.join("lost+found")).unwrap();
+
+    let notes = dir.open().unwrap().notes;
+    let expected = format!("the node starts empty; it does not use the one in {}", backup.display());
+    assert!(matches!(&notes[..], [note] if note.ends_with(&expected)), "{notes:?}");
+
+    assert_eq!(dir.open().unwrap().notes, [] as [String; 0]);
+}
+
+#[test]
 fn torn_tail_on_disk_is_truncated_reported_and_overwritten() {
     let (log, ends) = encode_log(&OWNER, &batches());
     // Each case needs several real syncs, so only some lengths are tested. The `scan` tests cover all of them.

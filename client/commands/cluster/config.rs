@@ -13,7 +13,7 @@ use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 use crate::local_node;
 use crate::net::status::loopback_cluster;
 use crate::terminal::options::{Arguments, parse_integer};
-use crate::terminal::output::Failure;
+use crate::terminal::output::{Failure, print_stderr};
 use crate::terminal::runner::FIRST_LOCAL_PORT;
 use crate::terminal::{container, palette};
 
@@ -84,7 +84,8 @@ impl ClusterConfig {
         let dir = self.data_dir.display();
         let size = self.cluster.size();
 
-        if let Some(old_size) = self.stored_cluster_size()
+        let stored_size = self.stored_cluster_size();
+        if let Some(old_size) = stored_size
             && old_size != size
         {
             return Err(Failure::Failed(format!(
@@ -93,11 +94,25 @@ impl ClusterConfig {
             )));
         }
 
+        // The user may have meant existing data, one level above or below this directory.
+        if stored_size.is_none() && !self.is_data_dir_empty() {
+            print_stderr(format_args!(
+                "warning: {dir} is not empty, but has no data in node_1, node_2, …, so a new cluster starts there. To \
+                 use existing data, give --data-dir the directory that contains those\n"
+            ));
+        }
+
         if let Err(error) = fs::create_dir_all(&self.data_dir) {
             let explanation = container::explain_file_error(&error);
             return Err(Failure::Failed(format!("cannot make {dir}: {explanation}")));
         }
         Ok(())
+    }
+
+    /// Returns true also if the directory does not exist, or cannot be read.
+    pub fn is_data_dir_empty(&self) -> bool {
+        let Ok(mut entries) = self.data_dir.read_dir() else { return true };
+        entries.next().is_none()
     }
 
     /// Returns the size of the cluster that has used the data directory before, if any node's files show it.

@@ -361,10 +361,8 @@ impl Supervisor {
         }
 
         let mut message = "all nodes have exited".to_string();
-        let data_dir = &self.config.data_dir;
-        let has_data = data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some());
-        if has_data {
-            message += &format!("; their data is in {}", data_dir.display());
+        if !self.config.is_data_dir_empty() {
+            message += &format!("; their data is in {}", self.config.data_dir.display());
         }
         Err(Failure::Failed(message))
     }

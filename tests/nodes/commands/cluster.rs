@@ -279,6 +279,31 @@ fn data_of_another_cluster_size_is_refused_before_nodes_start() {
 }
 
 #[test]
+fn new_cluster_in_a_directory_with_other_files_is_announced() {
+    let dir = TempDir::new();
+    let stderr_with_data_dir = |data_dir: &str| {
+        let mut command = client_command(&["cluster", "1", "--base-port", &free_port().to_string()]);
+        command.arg("--data-dir").arg(dir.path().join(data_dir));
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+        assert!(lines.any(|line| line.contains(" START ")), "the node must start in {data_dir}");
+
+        child.stdin.take().unwrap().write_all(b"quit\n").unwrap();
+        lines.for_each(drop);
+        String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap()
+    };
+
+    // The first start creates the data, and the second finds it.
+    for _ in 0..2 {
+        assert_eq!(stderr_with_data_dir("Zoë's copy/data"), "");
+    }
+    for wrong_level in ["Zoë's copy", "Zoë's copy/data/node_1"] {
+        let stderr = stderr_with_data_dir(wrong_level);
+        assert!(stderr.contains("so a new cluster starts there"), "{wrong_level}: {stderr}");
+    }
+}
+
+#[test]
 fn cluster_serves_web_ui_or_reports_http_port_in_use() {
     let mut cluster = ClusterProcess::start(1);
     let line = cluster.wait_for_line(&["the page of this run, for a browser: http://127.0.0.1:"]);
