@@ -44,5 +44,11 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
     let change = Change::write(WriteKind::Put, key, values.iter().map(String::as_str));
     let writer = Writer::from_arguments(options, arguments)?;
-    write_changes(writer, vec![change])
+    write_changes(writer, vec![change])?;
+
+    // The user may have piped the values into the command.
+    if values.is_empty() {
+        print_stderr("client: the list is now empty; only `append --key KEY -` reads standard input\n");
+    }
+    Ok(())
 }
