@@ -17,9 +17,9 @@ use crate::wire::lines::Budget;
 use crate::wire::slots::Slot;
 
 /// The response to a request that is not an XML-RPC call, such as one from a browser, or one meant for the HTTP API.
-const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log (text/xml); \
-                    help: for the page and the HTTP API, use the address that `docker compose up`, `client cluster` \
-                    or `client web` prints";
+const HELP: &str = "this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log, which need \
+                    the header Content-Type: text/xml; help: for the page and the HTTP API, use the address that \
+                    `docker compose up`, `client cluster` or `client web` prints";
 
 /// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
 /// number of client connections.
@@ -60,7 +60,7 @@ impl<'a> Service for LabClient<'a> {
             return Err(self.refuse(&error).with("Allow", "POST"));
         }
         if let Err(error) = caller::check_content_type(head, "text/xml") {
-            // The error's own text says to change the header, which would not turn a JSON body into a call.
+            // The error's own text only says to change the header, which would not turn a JSON body into a call.
             return Err(self.refuse(&HttpError { status: error.status, why: HELP.to_string() }));
         }
 

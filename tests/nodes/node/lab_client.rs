@@ -145,8 +145,8 @@ fn invalid_xml_rpc_requests_are_rejected_without_effect() {
         (http_post(xml_headers, &call_with_length(1024 * 1024)), "413 "),
         (
             http_post("Host: localhost\r\nContent-Type: application/json", r#"{"type": "PUT", "value": ["Käse"]}"#),
-            "415 this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log (text/xml); \
-             help: for the page and the HTTP API, use the address",
+            "415 this port serves no web page, only the XML-RPC calls is_leader and leader_receive_log, which need \
+             the header Content-Type: text/xml; help: for the page and the HTTP API, use the address",
         ),
         // A malicious web page could make a browser send the following requests: cross-origin posts, a request after
         // DNS rebinding, and a CORS preflight.
