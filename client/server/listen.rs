@@ -116,15 +116,16 @@ pub fn allowed_hosts(arguments: &Arguments) -> Result<Vec<String>, Failure> {
 /// Returns the URL of the web page on the first listener, or an empty string if its address is unknown.
 pub fn page_url(listeners: &[(NodeId, TcpListener)]) -> String {
     let Some((_, listener)) = listeners.first() else { return String::new() };
-    listener.local_addr().map(browser_url).unwrap_or_default()
+    let Ok(socket) = listener.local_addr() else { return String::new() };
+    format!("http://{}/", browser_address(socket))
 }
 
-fn browser_url(socket: SocketAddr) -> String {
-    // A browser cannot open 0.0.0.0.
+/// Returns the host and port at which a browser on this machine reaches `socket`. It cannot open 0.0.0.0.
+pub fn browser_address(socket: SocketAddr) -> String {
     if socket.ip() == Ipv4Addr::UNSPECIFIED {
-        return format!("http://localhost:{}/", socket.port());
+        return format!("localhost:{}", socket.port());
     }
-    format!("http://{socket}/")
+    socket.to_string()
 }
 
 #[cfg(test)]
@@ -150,7 +151,7 @@ mod tests {
             ("[::]:8080", "http://[::]:8080/"),
             ("[::1]:8080", "http://[::1]:8080/"),
         ] {
-            assert_eq!(browser_url(socket.parse().unwrap()), url);
+            assert_eq!(format!("http://{}/", browser_address(socket.parse().unwrap())), url);
         }
     }
 }
