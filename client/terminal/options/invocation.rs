@@ -281,7 +281,8 @@ mod tests {
         for (args, expected) in [
             (&["stop", "2"][..], "stop node_2, run `docker container stop node_2`, or type `stop 2`"),
             (&["kill", "node_1"], "stop node_1, run `docker container stop node_1`, or type `stop 1`"),
-            (&["start"], "start node_3, run `docker container start node_3`, or type `start 3`"),
+            (&["stop", "12"], "stop a node such as node_3, run `docker container stop node_3`, or type `stop 3`"),
+            (&["start"], "start a node such as node_3, run `docker container start node_3`, or type `start 3`"),
         ] {
             let error = parse_args(args).err().unwrap_or_default();
             assert_eq!(

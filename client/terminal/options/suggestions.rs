@@ -22,7 +22,7 @@ pub const OBSOLETE_FLAGS: [&str; 3] = ["--jobs", "--real-time", "--delay"];
 /// dash, the en dash, the em dash and the minus sign.
 const DASHES: [char; 7] = ['-', '\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2212}'];
 
-/// The node that a hint names if the user has named none.
+/// The node that a hint names if the user has named none, or one that no cluster can have.
 const EXAMPLE_NODE: NodeId = NodeId(3);
 
 /// Returns the message for `word`, which is none of `commands`. `next_word` follows it on the command line.
@@ -59,11 +59,13 @@ fn start_or_stop_hint(word: &str, next_word: Option<&String>) -> Option<String> 
         "start" | "restart" => "start",
         _ => return None,
     };
-    let node = next_word.and_then(|text| named_node(text)).unwrap_or(EXAMPLE_NODE);
+    let typed_node = next_word.and_then(|text| named_node(text));
+    let node = typed_node.unwrap_or(EXAMPLE_NODE);
+    let example = if typed_node.is_some() { "" } else { "a node such as " };
 
     let docker_hint = Runner::Compose.action_hint(verb, &[node]);
     let console_hint = Runner::ClientCluster.action_hint(verb, &[node]);
-    Some(format!("to {verb} {node}, {docker_hint}, or {console_hint}"))
+    Some(format!("to {verb} {example}{node}, {docker_hint}, or {console_hint}"))
 }
 
 /// Returns the message for a flag that `command` does not have. `command` is `None` if no command has been read yet.
