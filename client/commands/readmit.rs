@@ -28,6 +28,7 @@ pub const COMMAND: Command = Command {
     summary: "Accept a node again after it has lost its disk",
     help: "Accept node N again after it has lost its data directory. Such a node has
 forgotten its votes and entries, so the other nodes ignore it and log an ERROR.
+Before you empty a directory, see \"A lost disk\" in client/docs/data.md.
 Start the node with an empty directory, never with a backup or a copy. Then run:
 
   client readmit 3
@@ -35,8 +36,7 @@ Start the node with an empty directory, never with a backup or a copy. Then run:
 
 A majority of the cluster must be running, not counting node N. The node then
 receives the whole log, and votes again from the next term. It is safe to repeat
-the command. Before you empty a directory, see \"A lost disk\" in
-client/docs/data.md.
+the command.
 ",
     flags: &[],
     action: Action::WithCluster(run),

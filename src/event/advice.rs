@@ -15,12 +15,12 @@ pub const TWO_CLUSTERS_HELP: &str = "delete no data, and see \"Data of two clust
 
 /// For a node whose disk is not the registered one. `readmit_command` includes its backticks.
 ///
-/// A backup has the id of the registered disk, so the other nodes would trust it. But it lacks the votes and entries
-/// that the node has stored since, so the cluster could lose committed entries.
+/// A backup has the id of the registered disk, and so has a directory that the user has left behind in a move. The
+/// other nodes would trust it, although it lacks the newer votes and entries. They could then lose committed entries.
 pub fn lost_disk_help(node: NodeId, readmit_command: &str) -> String {
     format!(
-        "restart {node} with the directory that it used before, if that is unchanged, but never with a backup or a \
-         copy. Otherwise, if a majority still has its disks, run {readmit_command}. See \"A lost disk\" in \
+        "restart {node} with the last directory that worked, if that is unchanged, but never with a backup or an \
+         older one. Otherwise, if a majority still has its disks, run {readmit_command}. See \"A lost disk\" in \
          client/docs/data.md"
     )
 }

@@ -251,7 +251,7 @@ fn reject_duplicate(conn: &Connection, hello: &Hello, replaced: Arc<TcpStream>) 
     };
     let text = format!(
         "two processes run as {peer} with copies of one data directory (disk {disk}): one at {}, one at \
-         {other_address}; help: stop the one that was started on the copy, which may lack votes and entries",
+         {other_address}; help: stop the one with the older data, which lacks votes and entries",
         conn.address
     );
 

@@ -140,7 +140,7 @@ fn node_reports_removing_files_of_older_backup() {
     cluster.start_node(1);
     cluster.wait_for_log_lines(
         1,
-        ": removed wal.1, which snapshot.2 replaces. That is harmless, unless you have just copied a backup here",
+        ": removed wal.1, which snapshot.2 replaces. That is harmless, unless the removed files came from a backup",
         1,
     );
 
@@ -169,6 +169,6 @@ fn leader_reports_two_processes_with_copied_directory() {
     let lines = cluster.log_lines_with(leader, &expected);
     let _ = process.kill().and_then(|()| process.wait());
     assert_eq!(lines[0].matches(" at 127.0.0.1:").count(), 2, "expected both addresses in: {}", lines[0]);
-    assert!(lines[0].contains("help: stop the one that was started on the copy"), "{}", lines[0]);
+    assert!(lines[0].contains("help: stop the one with the older data"), "{}", lines[0]);
     cluster.append("the rest goes on");
 }

@@ -88,8 +88,8 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
 
     // The other nodes would trust a backup of the directory, although it lacks votes and entries.
     let help = format!(
-        "help: restart node_{follower} with the directory that it used before, if that is unchanged, but never with a \
-         backup or a copy"
+        "help: restart node_{follower} with the last directory that worked, if that is unchanged, but never with a \
+         backup or an older one"
     );
     assert!(client_harness::utf8(&status.stdout).contains(&help), "{status:?}");
     for node in 1..=3 {
