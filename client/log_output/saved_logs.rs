@@ -93,8 +93,8 @@ pub fn no_lines_error(logs: &Logs) -> String {
     if logs.skipped > 1 {
         return format!(
             "{file_names} contains no log lines, only other text. The short format of `client cluster` and `client \
-             watch`, and the table of `client columns`, cannot be read. On a terminal, `client cluster` starts by \
-             naming a file with the full log output; {SAVE_HINT}"
+             watch`, and the table of `client columns`, cannot be read. On a terminal, `client cluster` prints \
+             the name of a file with the full log output; {SAVE_HINT}"
         );
     }
 

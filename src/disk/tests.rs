@@ -312,7 +312,7 @@ fn backup_in_a_subdirectory_is_reported_once() {
     fs::create_dir(dir.0.join("lost+found")).unwrap();
 
     let notes = dir.open().unwrap().notes;
-    let expected = format!("the node starts empty; it does not use the one in {}", backup.display());
+    let expected = format!("the node starts empty; it does not use the log in {}", backup.display());
     assert!(matches!(&notes[..], [note] if note.ends_with(&expected)), "{notes:?}");
 
     assert_eq!(dir.open().unwrap().notes, [] as [String; 0]);

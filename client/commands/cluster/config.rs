@@ -97,8 +97,8 @@ impl ClusterConfig {
         // The user may have meant existing data, one level above or below this directory.
         if stored_size.is_none() && !self.is_data_dir_empty() {
             print_stderr(format_args!(
-                "warning: {dir} is not empty, but has no data in node_1, node_2, …, so a new cluster starts there. To \
-                 use existing data, give --data-dir the directory that contains those\n"
+                "warning: {dir} is not empty, but has no readable log in node_1, node_2, …, so expect a new, empty \
+                 cluster. Existing data must be directly in those subdirectories\n"
             ));
         }
 

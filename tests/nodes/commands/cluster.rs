@@ -299,7 +299,7 @@ fn new_cluster_in_a_directory_with_other_files_is_announced() {
     }
     for wrong_level in ["Zoë's copy", "Zoë's copy/data/node_1"] {
         let stderr = stderr_with_data_dir(wrong_level);
-        assert!(stderr.contains("so a new cluster starts there"), "{wrong_level}: {stderr}");
+        assert!(stderr.contains("so expect a new, empty cluster"), "{wrong_level}: {stderr}");
     }
 }
 
