@@ -1,6 +1,7 @@
 //! Checks client/docs/raft.md against the stories that it links to. A code block belongs to the last story that is
 //! linked above it. `tests/tidy/references.rs` checks the links to functions.
 
+use super::scenario::runnable_story::RunnableStory;
 use raft_lab::event::mark::Mark;
 use raft_lab::play;
 
@@ -133,14 +134,21 @@ fn manual_lists_every_story_and_level() {
     }
 }
 
-/// `client scenario --live` narrates a story without a setting for pre-vote on nodes that have it on or off. So a comment
-/// that mentions a pre-vote must not simply say that one happens.
+/// If a story has no setting for pre-vote, `client scenario --live` narrates it on nodes that have it on or off. So its
+/// comments must not simply say that a pre-vote happens.
 #[test]
-fn scenarios_for_either_setting_do_not_assume_pre_vote() {
-    let qualifiers = ["by default", "with pre-vote", "a pre-vote, unlike a vote"];
+fn stories_for_either_setting_do_not_assume_pre_vote() {
+    let qualifiers = ["by default", "with pre-vote", "without pre-vote"];
 
-    for story in super::SCENARIOS.iter().filter(|story| !story.text.contains(" pre-vote=")) {
-        for line in story.text.to_lowercase().lines() {
+    for story in PAGE_STORIES.iter().chain(super::SCENARIOS) {
+        // The other stories run only in the simulator.
+        let Ok(runnable) = RunnableStory::parse(story.name, story.text) else { continue };
+        if runnable.pre_vote.is_some() {
+            continue;
+        }
+
+        // The first line is the title.
+        for line in story.text.to_lowercase().lines().skip(1) {
             let mentions_pre_vote = line.contains("pre-vote") || line.contains("pre-cand");
             let is_qualified = qualifiers.iter().any(|qualifier| line.contains(qualifier));
             assert!(!mentions_pre_vote || is_qualified, "{}: {line}", story.name);

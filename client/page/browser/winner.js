@@ -130,7 +130,7 @@
 
     const oldLeader = currentLeader(stateBefore(tape, timeoutLine));
     if (oldLeader) {
-      return `node_${id} timed out while node_${oldLeader.id} was still the leader of term ${oldLeader.term}.`;
+      return `node_${id} first timed out while node_${oldLeader.id} was still the leader of term ${oldLeader.term}.`;
     }
 
     // The random timeouts have decided only if each running node could have been first, and no other one timed out.

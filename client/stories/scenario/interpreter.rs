@@ -128,7 +128,7 @@ impl Interpreter<'_> {
     /// With check-quorum, a leader steps down if its election timer fires and no majority has replied for `timeout`.
     /// Waits that long, and fires the timer.
     fn trigger_check_quorum(&mut self, leader: NodeId, timeout: Duration) -> ScenarioResult {
-        let announcement = format!("A story begins without a leader. Waiting until {leader} steps down …");
+        let announcement = format!("A story begins without a leader. Waiting to see if {leader} steps down …");
         self.harness.narrator.print_paragraph(&announcement)?;
 
         self.harness.wait_for_leader_silence(timeout + SETTLE_TIME)?;
@@ -156,7 +156,7 @@ impl Interpreter<'_> {
         let explanation = if silence.is_some_and(|elapsed| elapsed <= timeout) {
             "Another client may be reading. Stop it if the story fails."
         } else {
-            "That is normal with PRE_VOTE=off. To skip the wait, pass --pre-vote off."
+            "That is normal with PRE_VOTE=off (pass --pre-vote off to skip the wait), or with longer timers."
         };
         self.harness.narrator.print_paragraph(explanation)?;
         Ok(())

@@ -150,7 +150,9 @@ fn elect_leader(
 
     match winner {
         Some(winner) => Ok(winner),
-        None => harness.wait_for("the next leader", |harness| leader_after(harness, split_term)),
+        None => {
+            harness.wait_for("the next leader, which needs a majority", |harness| leader_after(harness, split_term))
+        }
     }
 }
 

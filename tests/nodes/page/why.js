@@ -155,7 +155,7 @@ const CLAIMS = [
   [`In term (\\d+), ${LIST} had split the vote\\.`, (term, list) => named(list).length > 1 && !all().some((one) => hasLed(one, term))
     && same(named(list), all().filter(({ id }) => new RegExp(`node_${id} t${term} +CANDIDATE`).test(output)))],
   [`${LIST} timed out earlier, but did not win\\.`, (list) => named(list).every((one) => election.earlier.includes(one))],
-  [`${N} timed out while ${N} was still the leader of term (\\d+)\\.`, (winner, name, term) => node(winner) === election.winner && hasLed(node(name), term)],
+  [`${N} first timed out while ${N} was still the leader of term (\\d+)\\.`, (winner, name, term) => node(winner) === election.winner && hasLed(node(name), term)],
   [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): the entry is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
   [`${N} started an election in term (\\d+), and voted for itself\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
   [`(?:The leader, )?${N},? stopped\\.`, (name) => !node(name).up],
