@@ -479,8 +479,13 @@ impl Trust {
     /// Returns the error message to log about the untrusted sender `from`.
     fn untrusted_error(&self, from: &Hello, reason: Distrust) -> String {
         if reason == Distrust::OtherCluster {
+            let error = match self.data_dir {
+                Some(_) => from.cluster_mismatch(&self.hello()),
+                // Do not reword this. A story with buggy nodes can print it, and its link must keep its output.
+                None => from.mismatch_with(&self.hello(), "start each node with its own data directory, or"),
+            };
             // The two cluster ids differ, so there always is a message.
-            return from.cluster_mismatch(&self.hello()).unwrap_or_default();
+            return error.unwrap_or_default();
         }
 
         let node = from.node;
@@ -606,6 +611,19 @@ mod tests {
             trust.check_sender(&hello, None, &log);
             assert_eq!(trust.untrusted(&log), []);
         }
+    }
+
+    #[test]
+    fn only_a_node_with_files_warns_against_deleting_those_of_another_cluster() {
+        let stranger = hello(2, Some(ClusterId(99)), EntryId::ZERO);
+        let mut trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2]));
+
+        let in_story = trust.untrusted_error(&stranger, Distrust::OtherCluster);
+        assert!(in_story.contains("help: start each node with its own data directory, or see"), "{in_story}");
+
+        trust.data_dir = Some("/data".to_owned());
+        let on_real_node = trust.untrusted_error(&stranger, Distrust::OtherCluster);
+        assert!(on_real_node.ends_with(TWO_CLUSTERS_HELP), "{on_real_node}");
     }
 
     #[test]

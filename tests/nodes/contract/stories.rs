@@ -45,6 +45,26 @@ fn story_commands_keep_their_effect() {
     }
 }
 
+/// Buggy nodes can form two clusters. A real node has other advice for that, but a story keeps its output.
+#[test]
+fn story_with_two_clusters_keeps_its_error_line() {
+    let story = [
+        "lab 3 pre-vote=on bug=1",
+        "timer 1",
+        "timer 3",
+        "deliver",
+        "crash 3",
+        "restart 3",
+        "crash 1",
+        "deliver",
+        "restart 1",
+    ];
+    let log = expect_exit(0, client_command(&["play", "-"]), &story.join("\n"));
+
+    let help = r#"; help: start each node with its own data directory, or see "Data of two clusters" in client/docs/"#;
+    assert!(log.contains(help), "{log}");
+}
+
 #[test]
 fn play_accepts_existing_settings_and_rejects_unknown_node() {
     for settings in ["5 pre-vote=off", "3 bug=1", "3 bug=2", "3 bug=3", "3 bug=4", "3 bug=5"] {
