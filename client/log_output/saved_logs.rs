@@ -92,9 +92,9 @@ pub fn no_lines_error(logs: &Logs) -> String {
     // Without containers, `docker compose logs` prints nothing, or one line of its own.
     if logs.skipped > 1 {
         return format!(
-            "{file_names} contains no log lines, only other text. The short format of `client cluster` and `client \
-             watch`, and the table of `client columns`, cannot be read. On a terminal, `client cluster` prints \
-             the name of a file with the full log output; {SAVE_HINT}"
+            "{file_names} contains no log lines. The short format of `client cluster` and `client watch`, and the \
+             table of `client columns`, cannot be read. `client cluster` says where it saves the full log output; \
+             {SAVE_HINT}"
         );
     }
 

@@ -144,7 +144,7 @@ does the same in one command.
   client node 1 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
   client node 2 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
   client node 3 --peers 1=127.0.0.1:7001,2=127.0.0.1:7002,3=127.0.0.1:7003
-Then give their addresses to the client, in a fourth terminal:
+Then, in a fourth terminal:
   client --cluster 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 append hello
 
 Exit codes: 1 fatal error, 2 invalid setting.

@@ -314,7 +314,7 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["-"], "", "(stdin) contains no log lines. Check a running cluster with `docker compose logs |"),
         // docker-compose prints this when there is no container.
         (&["-"], "Attaching to \n", "the output; see \"How to save the log output\""),
-        (&["-"], short_format, "only other text. The short format of `client cluster`"),
+        (&["-"], short_format, "no log lines. The short format of `client cluster`"),
         (&["-"], table, "the table of `client columns`, cannot be read"),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
