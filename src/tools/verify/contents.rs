@@ -23,26 +23,37 @@ use crate::types::sum::{Content, chain};
 const EMPTY_LOG_CHECKSUM: u32 = 0;
 
 /// The texts and checksums that the lines of all nodes have shown.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Contents {
+    /// From all lines. If two differ, two logs differ.
+    pub stored: Table,
+    /// Only from the lines about committed entries. If two differ, two commits conflict.
+    pub committed: Table,
+}
+
+impl Default for Contents {
+    fn default() -> Contents {
+        let table = |property| Table { property, first_lines: HashMap::new(), checksums: HashMap::new() };
+        Contents { stored: table(Property::LogMatching), committed: table(Property::StateMachineSafety) }
+    }
+}
+
+/// Compares each line that it records with the earlier ones.
+#[derive(Debug)]
+pub struct Table {
+    /// The property that is violated if two lines differ.
+    property: Property,
     /// The first line that shows each entry's text.
     first_lines: HashMap<EntryId, SharedEvent>,
     /// The checksum of the log through each entry, with the first line that gives it.
     checksums: HashMap<EntryId, Logged<u32>>,
 }
 
-impl Contents {
-    /// Records the texts and the checksum of `span`, and returns a violation if an earlier line has different ones. A
-    /// different text is reported as a violation of `text_property`.
-    pub fn record_span(
-        &mut self,
-        line: &SharedEvent,
-        span: &Span,
-        text_property: Property,
-        terms: &Terms,
-    ) -> Option<Violation> {
+impl Table {
+    /// Records the texts and the checksum of `span`, and returns a violation if an earlier line has different ones.
+    pub fn record_span(&mut self, line: &SharedEvent, span: &Span, terms: &Terms) -> Option<Violation> {
         for entry in [span.first, span.last] {
-            let mismatch = self.record_text(line, entry, text_property);
+            let mismatch = self.record_text(line, entry);
             if mismatch.is_some() {
                 return mismatch;
             }
@@ -66,11 +77,11 @@ impl Contents {
             "the checksum of the log through {entry} is {checksum:08x} on {}, but {:08x} on {}",
             line.node, earlier.value, earlier.line.node
         );
-        Some(contradiction(Property::LogMatching, &earlier.line, line, reason))
+        Some(contradiction(self.property, &earlier.line, line, reason))
     }
 
     /// Like `record_checksum`, for the text that `line` shows for `entry`.
-    fn record_text(&mut self, line: &SharedEvent, entry: EntryId, property: Property) -> Option<Violation> {
+    fn record_text(&mut self, line: &SharedEvent, entry: EntryId) -> Option<Violation> {
         let earlier_line = self.first_lines.entry(entry).or_insert_with(|| line.clone());
         let earlier_text = text_of(earlier_line, entry)?;
         let text = text_of(line, entry)?;
@@ -79,7 +90,7 @@ impl Contents {
         }
 
         let reason = format!("entry {entry} is {text} on {}, but {earlier_text} on {}", line.node, earlier_line.node);
-        Some(contradiction(property, earlier_line, line, reason))
+        Some(contradiction(self.property, earlier_line, line, reason))
     }
 
     /// Computes the checksum for a line that shows none, because its span is a single entry. Returns `None` unless the

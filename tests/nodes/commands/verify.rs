@@ -230,13 +230,13 @@ fn one_line_can_violate_several_properties() {
     let text = valid_output().replacen("12:00:16.003 node_2", line, 1);
     let self_contradiction =
         "FAIL  each event is possible in the node's role\n      a follower cannot log this APPEND line\n";
-    let summary = "(stdin): FAIL: 3 properties of Raft are violated\n";
+    let summary = "(stdin): FAIL: 2 properties of Raft are violated\n";
     let report = assert_report(
         &add_marks(&text),
         1,
-        &[self_contradiction, "(also violated in 2 other\n      places)\n", "Each FAIL shows the first", summary],
+        &[self_contradiction, "(also violated in 5 other\n      places)\n", "Each FAIL shows the first", summary],
     );
-    assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (3, 11), "{report}");
+    assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (2, 12), "{report}");
 }
 
 #[test]
