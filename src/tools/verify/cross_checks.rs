@@ -168,6 +168,9 @@ impl CrossChecks {
         let entry = copy.value;
         let leader = copy.line.node;
         let term = copy.line.term;
+        if terms.with_two_leaders.contains(&term) {
+            return None;
+        }
         let change = self.term_change_past(follower_disk, term)?;
 
         let has_skipped_term = change.last_line.term < term;

@@ -9,8 +9,8 @@ use std::thread;
 use std::time::Duration;
 
 use super::*;
-use crate::event::Event;
 use crate::event::mark::Marker;
+use crate::event::{Event, EventKind};
 use crate::test_util::{assert_linear_time, case_count, cpu_time};
 use crate::text::random::Random;
 use crate::text::round_trip_tests::corrupt;
@@ -382,7 +382,7 @@ fn has_lost_state<'a>(processes: impl IntoIterator<Item = &'a Vec<Arc<Event>>>) 
         // After a gap, the next line need not continue the log.
         audit.record_gap(event.node);
     }
-    audit.finish().iter().any(|violation| violation.property == Property::KeptOnDisk)
+    audit.finish().iter().any(|violation| matches!(violation.event.fact, EventKind::Start { .. }))
 }
 
 #[test]
