@@ -207,6 +207,6 @@ fn check_cast_for_candidate(counted: &CountedVote, cast: &Vote) -> Option<Violat
 
     let voter = counted.voter;
     let term = counted.line.term;
-    let reason = format!("{voter} voted for {} in term {term}, but {candidate} also got its vote", cast.candidate);
+    let reason = format!("{voter} voted for {} in term {term}, but {candidate} also counted its vote", cast.candidate);
     Some(contradiction(Property::OneVote, &cast.line, &counted.line, reason))
 }

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use super::evidence::{SharedEvent, contradiction};
+use super::evidence::{SharedEvent, contradiction, violation};
 use super::property::{Property, Violation};
 use crate::event::EventKind;
 use crate::types::{DiskId, EntryId, Index, NodeId, Term, majority};
@@ -88,7 +88,7 @@ impl LeaderState {
         for peer in connected.keys() {
             if !recipients.contains(peer) {
                 let reason = format!("{} sent no heartbeat to {peer}, although they were connected", line.node);
-                return Some(contradiction(Property::Heartbeats, &self.line_to_quote, line, reason));
+                return Some(violation(Property::Heartbeats, line, reason));
             }
         }
         None

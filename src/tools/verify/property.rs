@@ -9,7 +9,7 @@ use crate::text::str_enum;
 str_enum! {
     /// A property that the log output is checked for. The string after each variant is its description in reports.
     Property:
-    /// A node votes for at most one candidate per term, even across restarts (§5.2).
+    /// A node votes for at most one candidate per term, even across restarts, and no other counts its vote (§5.2).
     OneVote "one vote per node and term (§5.2)",
     /// A node only votes for a candidate whose log is at least as up-to-date as its own (§5.4.1).
     UpToDateVote "only an up-to-date candidate gets a vote (§5.4.1)",
@@ -28,7 +28,7 @@ str_enum! {
     CommitByMajority "the leader's commit rule (§5.3, §5.4.2)",
     /// A node's commit index never decreases, except on restart (Figure 2).
     CommitGrows "a running node's commitIndex never decreases",
-    /// No two nodes apply different entries at the same index, and each applies entries in order (§5.4.3).
+    /// No two nodes apply different entries at the same index (§5.4.3).
     StateMachineSafety "State Machine Safety (commits never conflict, §5.4.3)",
     /// An entry committed in a term is in the logs of all leaders of later terms (§5.4).
     LeaderCompleteness "Leader Completeness (leaders have all commits, §5.4)",
@@ -37,7 +37,8 @@ str_enum! {
     /// A new leader sends a heartbeat before it commits, and each heartbeat goes to all connected nodes (§5.2). The
     /// intervals are not checked: a paused process or a fault can delay a correct leader.
     Heartbeats "a leader sends heartbeats to connected nodes (§5.2)",
-    /// A line is self-consistent: its event is possible in the role that it shows (Figure 2).
+    /// A line's event is possible in the role that it shows, and with the node's log (Figure 2). For example, a node
+    /// commits only entries of its own log, and in order.
     LineAgrees "each event is possible in the node's role",
 }
 
