@@ -134,7 +134,8 @@ fn fits_time_pattern(time: &str) -> bool {
     })
 }
 
-/// Returns whether the line has Compose's prefix for the `lab` container, which repeats the lines of restarted nodes.
+/// Returns whether the line has the prefix of the `lab` container, which repeats the lines of restarted nodes. Docker
+/// Compose prints `lab |`, and podman-compose prints `[lab] |`.
 pub fn is_from_lab_container(line: &str) -> bool {
     let Some((prefix, _)) = line.split_once('|') else { return false };
     if prefix.contains('"') {
@@ -142,7 +143,7 @@ pub fn is_from_lab_container(line: &str) -> bool {
         return false;
     }
 
-    without_colors(prefix).split([' ', '\t', BYTE_ORDER_MARK]).any(|word| word == "lab")
+    without_colors(prefix).split([' ', '\t', BYTE_ORDER_MARK]).any(|word| word == "lab" || word == "[lab]")
 }
 
 /// Returns whether a second log line begins within `text`.

@@ -46,11 +46,21 @@ fn unmarked_copies_from_the_lab_container_do_not_affect_the_order() {
     let lines = [START, HEARTBEAT, restart, &HEARTBEAT.replace("09.", "21."), &HEARTBEAT.replace("09.", "23.")];
     let expected = events(&read(&[&lines.join("\n")]));
     assert_eq!(expected, lines);
-    for (position, time) in (0..=4).flat_map(|position| [(position, ""), (position, "13:00:00.000 ")]) {
-        // Only the `lab` container has the last line.
-        let mut file: Vec<String> = lines[..4].iter().map(|line| format!("{time}node_1  | {line}\n")).collect();
-        file.splice(position..position, lines[2..].iter().map(|line| format!("{time}lab     | {line}\n")));
-        assert_eq!(events(&read(&[&file.concat()])), expected, "copies at line {position}");
+
+    let prefixes = [
+        ("node_1  |", "lab     |"),
+        ("13:00:00.000 node_1  |", "13:00:00.000 lab     |"),
+        // podman-compose, without and with colours.
+        ("[node_1] |", "[lab]    |"),
+        ("\x1b[1;32m[node_1] |\x1b[0m", "\x1b[1;33m[lab]    |\x1b[0m"),
+    ];
+    for (node_prefix, lab_prefix) in prefixes {
+        for position in 0..=4 {
+            // Only the `lab` container has the last line.
+            let mut file: Vec<String> = lines[..4].iter().map(|line| format!("{node_prefix} {line}\n")).collect();
+            file.splice(position..position, lines[2..].iter().map(|line| format!("{lab_prefix} {line}\n")));
+            assert_eq!(events(&read(&[&file.concat()])), expected, "{lab_prefix:?} at line {position}");
+        }
     }
 }
 
