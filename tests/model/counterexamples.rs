@@ -45,6 +45,21 @@ fn old_disk_votes_without_the_entries_of_the_new_disk() {
     assert_breaks(Invariant::LeaderCompleteness, prefix);
 }
 
+/// Two Readmits of node_2 are pending on node_3. node_2's second disk returns, and knows that the older one is
+/// committed. node_3 must ignore that disk all the same, because of the newer one.
+#[test]
+fn readmitted_disk_votes_while_the_next_readmit_is_pending() {
+    let bounds = Bounds { entries: 4, lost_disks: 2, disks_return: true, ..SMALL };
+    let mut prefix = Prefix::without(&[Rule::IgnoreOldDiskWhilePending], bounds);
+    prefix.lose_disk(2);
+    prefix.readmit(1, 2);
+    prefix.replicate(1, &[3, 2]);
+    prefix.lose_disk(2);
+    prefix.readmit(1, 2);
+    prefix.write(1);
+    assert_breaks(Invariant::LeaderCompleteness, prefix);
+}
+
 #[test]
 fn old_disk_votes_for_itself_after_the_new_disk_has_voted() {
     let bounds = Bounds { terms: 3, entries: 4, writes: 0, disks_return: true, ..SMALL };
