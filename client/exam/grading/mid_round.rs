@@ -76,7 +76,7 @@ fn advance_to_phase(trial: &mut Trial, phase: RoundPhase) -> Result<(), CheckErr
     match phase {
         RoundPhase::BeforeFirstHeartbeat => {
             let interval = trial.longest_observed_gap().unwrap_or_else(|| trial.allowed_heartbeat_interval());
-            let heartbeats = trial.calls_since(RUN_START, RecordedCall::is_heartbeat);
+            let heartbeats = trial.heartbeats();
             let last_heartbeat_at = heartbeats.last().map_or(RUN_START, |call| call.at);
             let secs_until_round = last_heartbeat_at + interval - trial.now();
             trial.sleep((secs_until_round - SECS_BEFORE_ROUND).max(0.0))?;

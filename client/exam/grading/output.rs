@@ -87,7 +87,7 @@ fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckErro
     let candidate = NodeId(2);
     let incoming_request = trial.request_vote(STUDENT_NODE, term, candidate)?;
     trial.sleep(PRINT_DELAY)?;
-    trial.wait_during_election(|trial| !trial.calls_since(RUN_START, RecordedCall::is_vote_request).is_empty())?;
+    trial.wait_during_election(|trial| !trial.vote_requests().is_empty())?;
     trial.sleep(PRINT_DELAY)?;
 
     let mut missing_lines = Vec::new();
@@ -97,7 +97,7 @@ fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckErro
         missing_lines.push(MissingLine { message: "no line shows a vote request", evidence });
     }
 
-    if let Some(outgoing_request) = trial.calls_since(RUN_START, RecordedCall::is_vote_request).first() {
+    if let Some(outgoing_request) = trial.vote_requests().first() {
         let times = (outgoing_request.at - MAX_EARLY_PRINT)..(outgoing_request.at + PRINT_DELAY);
         if !has_printed_during(trial, STUDENT_NODE, times) {
             let evidence = outgoing_request.evidence_line_with_remark("node_1 prints nothing");
@@ -146,7 +146,7 @@ fn wait_until_follower_prints_entry(trial: &mut Trial, leader: NodeId) -> Result
 /// the election is over, and before any append: a line that is printed from then on has no other event to report.
 fn wait_until_heartbeat_is_printed(trial: &mut Trial) -> Result<bool, CheckError> {
     // So far, only the receivers count. The sender's line may be about the election that it has just won.
-    let first_heartbeats = trial.calls_since(RUN_START, RecordedCall::is_heartbeat);
+    let first_heartbeats = trial.heartbeats();
     if first_heartbeats.iter().any(|call| callee_has_printed(trial, call)) {
         return Ok(true);
     }
@@ -169,7 +169,7 @@ fn missing_heartbeat_line(trial: &Trial, since: f64) -> Result<Option<MissingLin
 
 /// Call this if no follower has printed the entry. The line counts as missing only if a follower accepted the entry.
 fn missing_entry_line(trial: &Trial) -> Option<MissingLine> {
-    let heartbeats = trial.calls_since(RUN_START, RecordedCall::is_heartbeat);
+    let heartbeats = trial.heartbeats();
     let delivery = heartbeats.iter().find(|call| call.contains_text(TEST_ENTRY) && call.is_accepted())?;
     let evidence = delivery.evidence_line_with_remark("it must print the string");
     Some(MissingLine { message: "no follower prints the string", evidence })

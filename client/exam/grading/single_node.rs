@@ -99,7 +99,7 @@ pub fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     }
 
     // A *custom* heartbeat differs from the assignment's. It may expect other answers than the stubs' True or False.
-    let first_heartbeat = trial.calls_since(RUN_START, RecordedCall::is_heartbeat)[0];
+    let first_heartbeat = trial.heartbeats()[0];
     if first_heartbeat.is_custom() {
         return first_heartbeat.inconclusive_as_custom_call();
     }

@@ -309,7 +309,7 @@ fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckErr
         return Ok(());
     }
 
-    let evidence = evidence_lines(trial.calls_since(RUN_START, RecordedCall::is_heartbeat));
+    let evidence = evidence_lines(trial.heartbeats());
     let claim = claim_forbidding_last_election(&trial);
     let message = format!("node_3 is stopped, and no leader sends {MIN_HEARTBEATS} heartbeats in a row");
     trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, &claim)
@@ -478,7 +478,7 @@ fn describe_leaders(trial: &Trial) -> String {
 
 /// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
 fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
-    let vote_requests = trial.calls_since(RUN_START, RecordedCall::is_vote_request);
+    let vote_requests = trial.vote_requests();
     let skipped = vote_requests.len().saturating_sub(4);
     let mut evidence = evidence_lines(vote_requests.into_iter().skip(skipped));
 
@@ -493,7 +493,7 @@ fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
 /// Returns a deliberately false claim: that the most recent vote request is never sent. A check adds it to the story
 /// after an unwanted election, so that the replay fails at that election.
 fn claim_forbidding_last_election(trial: &Trial) -> String {
-    if let Some(request) = trial.calls_since(RUN_START, RecordedCall::is_vote_request).last()
+    if let Some(request) = trial.vote_requests().last()
         && let Some(candidate) = request.calling_node()
     {
         return format!("never {}: {}", candidate.0, request.request_text());

@@ -9,7 +9,7 @@ use raft_lab::types::NodeId;
 
 use super::result::CheckError;
 use super::trial::Trial;
-use crate::exam::student::history::{RUN_START, RecordedCall};
+use crate::exam::student::history::RecordedCall;
 
 /// The minimum time allowed for electing a leader: three times the assignment's longest election timeout.
 pub const LEADER_WAIT_SECS: f64 = 30.0;
@@ -56,7 +56,7 @@ impl Trial<'_> {
     /// own clock, so this uses the clock of the candidate.
     pub fn observed_election_timeout(&self) -> Option<f64> {
         let clocks = &self.world.page_writer.clocks;
-        let vote_requests = self.calls_since(RUN_START, RecordedCall::is_vote_request);
+        let vote_requests = self.vote_requests();
         let local_time = |call: &RecordedCall| call.calling_node().map(|node| clocks.local_time(node, call.at));
         vote_requests.into_iter().filter_map(local_time).min_by(f64::total_cmp)
     }

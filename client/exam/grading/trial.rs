@@ -264,6 +264,14 @@ impl Trial<'_> {
         self.calls_since(since, |call| call.to == receiver && call.contains_text(text))
     }
 
+    pub fn heartbeats(&self) -> Vec<&RecordedCall> {
+        self.calls_since(RUN_START, RecordedCall::is_heartbeat)
+    }
+
+    pub fn vote_requests(&self) -> Vec<&RecordedCall> {
+        self.calls_since(RUN_START, RecordedCall::is_vote_request)
+    }
+
     pub fn vote_requests_from(&self, candidate: NodeId) -> Vec<&RecordedCall> {
         self.calls_since(RUN_START, |call| call.is_vote_request() && call.calling_node() == Some(candidate))
     }
