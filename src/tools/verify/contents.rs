@@ -22,34 +22,16 @@ use crate::types::sum::{Content, chain};
 
 const EMPTY_LOG_CHECKSUM: u32 = 0;
 
-/// The texts and checksums that the lines of all nodes have shown.
-#[derive(Debug)]
+/// The texts and checksums that the recorded lines have shown.
+#[derive(Debug, Default)]
 pub struct Contents {
-    /// From all lines. If two differ, two logs differ.
-    pub stored: Table,
-    /// Only from the lines about committed entries. If two differ, two commits conflict.
-    pub committed: Table,
-}
-
-impl Default for Contents {
-    fn default() -> Contents {
-        let table = |property| Table { property, first_lines: HashMap::new(), checksums: HashMap::new() };
-        Contents { stored: table(Property::LogMatching), committed: table(Property::StateMachineSafety) }
-    }
-}
-
-/// Compares each line that it records with the earlier ones.
-#[derive(Debug)]
-pub struct Table {
-    /// The property that is violated if two lines differ.
-    property: Property,
     /// The first line that shows each entry's text.
     first_lines: HashMap<EntryId, SharedEvent>,
     /// The checksum of the log through each entry, with the first line that gives it.
     checksums: HashMap<EntryId, Logged<u32>>,
 }
 
-impl Table {
+impl Contents {
     /// Records the texts and the checksum of `span`, and returns a violation if an earlier line has different ones.
     pub fn record_span(&mut self, line: &SharedEvent, span: &Span, terms: &Terms) -> Option<Violation> {
         for entry in [span.first, span.last] {
@@ -77,7 +59,7 @@ impl Table {
             "the checksum of the log through {entry} is {checksum:08x} on {}, but {:08x} on {}",
             line.node, earlier.value, earlier.line.node
         );
-        Some(contradiction(self.property, &earlier.line, line, reason))
+        Some(contradiction(Property::LogMatching, &earlier.line, line, reason))
     }
 
     /// Like `record_checksum`, for the text that `line` shows for `entry`.
@@ -90,7 +72,7 @@ impl Table {
         }
 
         let reason = format!("entry {entry} is {text} on {}, but {earlier_text} on {}", line.node, earlier_line.node);
-        Some(contradiction(self.property, earlier_line, line, reason))
+        Some(contradiction(Property::LogMatching, earlier_line, line, reason))
     }
 
     /// Computes the checksum for a line that shows none, because its span is a single entry. Returns `None` unless the
