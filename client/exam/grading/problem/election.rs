@@ -42,8 +42,7 @@ fn heartbeat_without_leadership(run: &Run, heartbeat: &RecordedCall) -> Option<P
 
     // The exam polls `is_leader()` regularly. If that has worked before, the node has probably led too briefly for a
     // poll to see it.
-    let has_ever_returned_true = run.history.calls.iter().any(RecordedCall::is_poll_returning_true);
-    let rule = if has_ever_returned_true { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
+    let rule = if run.has_had_leader() { RULE_STABLE_LEADER } else { RULE_IS_LEADER };
     Some(Problem::new(rule, text, [heartbeat.evidence_line()]))
 }
 
@@ -100,8 +99,7 @@ fn missing_vote_request(run: &Run) -> Option<Problem> {
         (RULE_RETRY_ELECTION, "no vote request reaches a running node")
     } else {
         // A node that claims to lead has no reason to start an election.
-        let has_led = run.history.calls.iter().any(RecordedCall::is_poll_returning_true);
-        let rule = if has_led { RULE_WIN_FIRST } else { RULE_START_ELECTION };
+        let rule = if run.has_had_leader() { RULE_WIN_FIRST } else { RULE_START_ELECTION };
         (rule, "no vote request reaches another node")
     };
     let evidence = last_request.map(|call| call.evidence_line_with_remark("the last request"));

@@ -33,6 +33,11 @@ impl Run<'_> {
         has_claimed_leadership && self.history.peer_calls(RUN_START..).next().is_some()
     }
 
+    /// Returns true if any poll of the whole run has returned True.
+    pub fn has_had_leader(&self) -> bool {
+        self.history.calls.iter().any(RecordedCall::is_poll_returning_true)
+    }
+
     /// Returns true if the node's latest start was at or before the time `at`, and it has not stopped since.
     pub fn has_run_since(&self, node: NodeId, at: f64) -> bool {
         self.has_started_by(node, at) && !matches!(self.history.nodes.get(&node), Some(NodeState::Stopped))
