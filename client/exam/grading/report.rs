@@ -13,7 +13,7 @@ use std::path::Path;
 use raft_lab::text::plain;
 
 use super::checks::{CheckGroup, CheckOutcome, Grade};
-use super::problem::Explanation;
+use super::problem::{Explanation, RULE_BECOME_LEADER, RULE_ONE_VOTER_SUFFICES};
 use super::result::{CheckError, CheckFailure};
 use crate::exam::student::rules::EvidenceLine;
 use crate::stories::link;
@@ -110,10 +110,17 @@ fn group_heading(group: CheckGroup) -> &'static str {
 /// Describes the first failed check of each cause, and names the other checks with that cause.
 fn format_failures(outcomes: &[CheckOutcome], file: &str) -> String {
     let mut causes_and_checks = Vec::new();
+    let mut never_wins = false;
     for outcome in outcomes {
-        if let Err(CheckError::Fail(failure)) = &outcome.result {
-            causes_and_checks.push((failure.cause(), FailedCheck { outcome, failure }));
+        let Err(CheckError::Fail(failure)) = &outcome.result else { continue };
+        let mut cause = failure.cause();
+
+        // If a candidate has not won with two votes while all nodes ran, a stopped node is not why it loses later.
+        never_wins |= cause.rule == RULE_BECOME_LEADER;
+        if never_wins && cause.rule == RULE_ONE_VOTER_SUFFICES {
+            cause.rule = RULE_BECOME_LEADER;
         }
+        causes_and_checks.push((cause, FailedCheck { outcome, failure }));
     }
 
     let mut text = String::new();

@@ -64,7 +64,8 @@ pub fn check_same_log(world: &mut World) -> CheckResult {
         if holders.is_empty() {
             return trial.inconclusive(
                 format!("no node has the text \"{text}\", in memory or in a file"),
-                "Which lines add a string to the log, on each node? Can another string replace it?",
+                "The exam finds a string only if the log keeps it as plain text. If yours does:
+  Which lines add a string to the log, on each node? Can another string replace it?",
             );
         }
     }

@@ -24,7 +24,7 @@ use crate::exam::student::world::World;
 /// The time that a node may take to start serving, in seconds on its own virtual clock.
 const STARTUP_TIMEOUT_SECS: f64 = 15.0;
 /// Makes [`diagnose_startup`] look at the source code only.
-const NO_EXCEPTION: Option<&str> = None;
+const NO_EXCEPTION: &str = "";
 
 // Each rule has two lines: a requirement of the course assignment, and a hint in the form of a question.
 const RULE_ONE_FILE: &str = "The node is one Python file.
@@ -32,6 +32,8 @@ const RULE_ONE_FILE: &str = "The node is one Python file.
 const RULE_ACCEPT_CONNECTIONS: &str =
     "Each node serves is_leader() by XML-RPC, on port 1234 of every address (0.0.0.0).
   Which thread calls serve_forever()? Is it started, and does a loop or a sleep come before that call?";
+const RULE_NO_INPUT: &str = "A node gets no keyboard input. Its number is sys.argv[1].
+  Why does it call input()?";
 
 /// Checks that each node starts and replies to `is_leader()`.
 pub fn check_nodes_start(world: &mut World) -> CheckResult {
@@ -136,12 +138,16 @@ fn last_exam_call<'a>(trial: &'a Trial, node: NodeId) -> Option<&'a RecordedCall
 
 /// Fails with the message "`node` `symptom`", followed by a diagnosis if there is one.
 fn fail_with_symptom(trial: &mut Trial, node: NodeId, rule: &'static str, symptom: &str) -> Result<(), CheckError> {
-    let exception = trial.find_last_exception(|source| source == node).map(|last| plain(&last.exception.text));
-    let message = with_diagnosis(format!("{node} {symptom}"), trial.world, exception.as_deref());
+    let exception = trial.find_last_exception(|source| source == node);
+    let exception = plain(exception.map_or(NO_EXCEPTION, |last| &last.exception.text));
+    let message = with_diagnosis(format!("{node} {symptom}"), trial.world, &exception);
+
+    // `input()` raises this in the exam and in a container, but works in the student's terminal.
+    let rule = if exception.contains("EOF when reading") { RULE_NO_INPUT } else { rule };
 
     // `Trial::fail` adds the last exception to the evidence. Without one, show the last call instead.
     let mut evidence = Vec::new();
-    if exception.is_none() {
+    if exception.is_empty() {
         evidence.extend(last_exam_call(trial, node).map(|call| call.evidence_line()));
         // If the node has exited, its last output line may explain why.
         if trial.exited_node().is_some() {
@@ -151,7 +157,7 @@ fn fail_with_symptom(trial: &mut Trial, node: NodeId, rule: &'static str, sympto
     trial.fail(rule, message, evidence, "see leader")
 }
 
-fn with_diagnosis(message: String, world: &World, exception: Option<&str>) -> String {
+fn with_diagnosis(message: String, world: &World, exception: &str) -> String {
     match diagnose_startup(world, exception) {
         Some(diagnosis) => format!("{message}: {diagnosis}"),
         None => message,
@@ -160,8 +166,7 @@ fn with_diagnosis(message: String, world: &World, exception: Option<&str>) -> St
 
 /// Returns a likely reason why the file does not run, based on its source code and on the exception that the node has
 /// raised, such as `SyntaxError …`.
-fn diagnose_startup(world: &World, exception: Option<&str>) -> Option<String> {
-    let exception = exception.unwrap_or_default();
+fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
     let source = read_source(&world.file).ok()?;
     let source = String::from_utf8_lossy(&source);
     let required_methods = ["is_leader", "request_vote", "heartbeat", "leader_receive_log"];

@@ -89,7 +89,7 @@ fn assert_hints(cases: &[SlipCase]) {
 fn inconclusive_check_asks_a_question() {
     let first_state = "node_id, 'follower', 0,";
     assert_hints(&[
-        ("self.log.append(", "print(", "same-log", "-", "Which lines add a string to the log"),
+        ("self.log.append(", "print(", "same-log", "-", "as plain text. If yours does:\n        Which lines add"),
         ("not self.beat(log)", "not self.beat(log) or self.log", "same-log", "-", "What happens to the pending entry"),
         ("return granted", "return granted or Fasle", "votes", "-", "Why does that line raise one?"),
         ("return granted", "return Ture", "votes", "-", "Why does that line raise one?"),
@@ -125,6 +125,26 @@ fn question_of_inconclusive_checks_is_shown_once() {
 fn vote_request_that_hangs_is_not_blamed_on_the_stored_vote() {
     let keeps_lock = "return granted or not self.lock.acquire()";
     assert_hints(&[("return granted", keeps_lock, "votes", "FAIL", "Which path does not release a lock?")]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn node_that_calls_input_is_not_sent_to_a_terminal() {
+    assert_hints(&[
+        ("sys.argv[1]", "input('Номер? ')", "starts", "FAIL", "no keyboard input. Its number is sys.argv[1].\n  Why"),
+        ("server.serve_forever()", "input()", "starts", "FAIL", "Why does it call input()?"),
+        // This raises EOFError too.
+        ("sys.argv[1]", "__import__('pickle').loads(b'')", "starts", "FAIL", "print, in a terminal?"),
+    ]);
+}
+
+/// `stages::hint_asks_what_a_caught_exception_skips` has nodes that must get the question about exceptions.
+#[test]
+#[ignore = "needs python3"]
+fn node_that_never_wins_is_not_asked_about_exceptions() {
+    let report = run_exam([&variant("needs_all_votes")], &["majority", "survives"], "").report;
+    assert!(report.contains("Checks with the same problem: survives\n"), "{report}");
+    assert!(report.contains("what does it compare the count with?") && !report.contains("exception"), "{report}");
 }
 
 #[test]
