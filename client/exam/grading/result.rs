@@ -109,6 +109,11 @@ pub fn inconclusive<T>(reason: impl Into<String>, hint: &str) -> Result<T, Check
     Err(CheckError::Inconclusive(reason.into(), None, hint.into()))
 }
 
+/// For an optional part of a check: keeps a failure, but lets the check go on if the part could not be tested.
+pub fn ignore_inconclusive(result: Result<(), CheckError>) -> Result<(), CheckError> {
+    if let Err(CheckError::Inconclusive(..)) = result { Ok(()) } else { result }
+}
+
 impl From<StoryError> for CheckError {
     fn from(error: StoryError) -> CheckError {
         match error {

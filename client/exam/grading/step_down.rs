@@ -3,7 +3,8 @@
 //! The check is not graded, because the assignment's code template does not say that a leader steps down.
 //! `two_leaders.rs` causes the election, and has the part of the rule that is graded.
 
-use super::result::{CheckResult, evidence_lines};
+use super::result::{CheckResult, evidence_lines, ignore_inconclusive};
+use super::single_node::check_former_leader_wins;
 use super::three_nodes::start_with_leader;
 use super::trial::Trial;
 use super::two_leaders::{ELECTIONS, Election, cause_election, describe_result, leader_polls};
@@ -17,7 +18,8 @@ const RULE_FORMER_LEADER_FOLLOWS: &str =
     "A leader that steps down sends no more heartbeats. Without heartbeats, the nodes elect a new leader.
   What stops the heartbeats of a former leader, and what restarts its election timer?";
 
-/// Checks that an election while a leader is running ends with exactly one leader, which may be any node.
+/// Checks that an election while a leader is running ends with exactly one leader, which may be any node. Then
+/// checks that a former leader can lead again.
 pub fn check_step_down(world: &mut World) -> CheckResult {
     let (mut trial, _) = start_with_leader(world, &[])?;
     for _ in 0..ELECTIONS {
@@ -41,7 +43,10 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
             return fail_without_single_leader(&mut trial, &election);
         }
     }
-    Ok(format!("an election while a leader runs ends with exactly one leader{}", exception_remark(&trial)))
+
+    let summary = format!("an election while a leader runs ends with exactly one leader{}", exception_remark(&trial));
+    ignore_inconclusive(check_former_leader_wins(world))?;
+    Ok(summary)
 }
 
 /// Names the latest call that was answered with an error, if any. No other check reports an exception that only a
@@ -56,7 +61,7 @@ fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckRe
     evidence.extend(leader_polls(trial));
 
     let message = describe_result(trial, election) + &exception_remark(trial);
-    if !trial.leaders().is_empty() {
+    if trial.has_leader() {
         return trial.fail(RULE_STEP_DOWN, message, evidence, "see leader");
     }
 

@@ -14,11 +14,12 @@ use raft_lab::http::xml_rpc::Value;
 use raft_lab::types::NodeId;
 
 use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_ONE_VOTER_SUFFICES, RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
-use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with_remark};
+use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with_remark, ignore_inconclusive};
+use super::single_node::check_former_leader_alone;
 use super::startup::{start_serving_nodes, wait_until_serving};
 use super::trial::Trial;
+use super::two_leaders::leader_polls;
 use super::votes::unless_custom_voting;
-use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{RUN_START, RecordedCall};
 use crate::exam::student::rules::{EvidenceLine, NO_REMARK, RULE_REPLICATE};
 use crate::exam::student::world::World;
@@ -327,18 +328,18 @@ fn heartbeats_since_last_election(trial: &Trial) -> usize {
     count
 }
 
-/// Checks that a node does not become the leader while both others are stopped. This check is not graded, because the
-/// assignment's code template lets a candidate compute its majority from only the nodes that reply.
+/// Checks that a node does not become the leader while both others are stopped, even if it has led before. This check
+/// is not graded, because the assignment's code template lets a candidate compute its majority from only the nodes that
+/// reply.
 pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
-    let has_leader = |trial: &Trial| !trial.leaders().is_empty();
-    trial.wait_during_election(|trial| has_leader(trial) || has_called_stopped_node(trial))?;
+    trial.wait_during_election(|trial| trial.has_leader() || has_called_stopped_node(trial))?;
     if has_called_stopped_node(&trial) {
         // Allow two more elections, because a faulty node may add up its own votes.
-        trial.wait_until(20.0, has_leader)?;
+        trial.wait_until(20.0, |trial| trial.has_leader())?;
     }
 
-    if has_leader(&trial) {
+    if trial.has_leader() {
         let message = "both others are stopped, and node_1 makes itself the leader";
         return trial.fail(RULE_NO_LEADER_WHEN_ALONE, message, Vec::new(), "never 1: leads");
     }
@@ -347,6 +348,8 @@ pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
     if !has_called_stopped_node(&trial) {
         return inconclusive_as_no_stopped_node_called(&trial);
     }
+
+    ignore_inconclusive(check_former_leader_alone(world))?;
     Ok("a node does not become leader while both others are stopped".to_string())
 }
 
@@ -481,12 +484,7 @@ fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
     let vote_requests = trial.vote_requests();
     let skipped = vote_requests.len().saturating_sub(4);
     let mut evidence = evidence_lines(vote_requests.into_iter().skip(skipped));
-
-    for node in ALL_NODES {
-        if let Some(poll) = trial.latest_leader_poll(node) {
-            evidence.push(poll.evidence_line());
-        }
-    }
+    evidence.extend(leader_polls(trial));
     evidence
 }
 

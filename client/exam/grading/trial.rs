@@ -240,6 +240,10 @@ impl Trial<'_> {
         self.world.leaders()
     }
 
+    pub fn has_leader(&self) -> bool {
+        !self.leaders().is_empty()
+    }
+
     /// Says how many nodes lead. The number must not be one.
     pub fn describe_leader_count(&self) -> &'static str {
         match self.leaders().len() {

@@ -28,6 +28,7 @@ mod macos;
 mod one_bug;
 mod output;
 mod same_log;
+mod second_election;
 #[cfg(target_os = "linux")] // the semaphores are read from /dev/shm
 mod semaphores;
 mod stages;
@@ -55,7 +56,7 @@ const PARALLEL_EXAMS: usize = 2;
 /// A variant of the reference node, with a few lines changed.
 #[derive(Clone)]
 struct Variant {
-    /// The verdict that every check in `checks` must give: `FAIL`, `ok` or `-` (inconclusive).
+    /// The verdict that every check in `checks` must give: `FAIL`, `ok`, `note` or `-` (inconclusive).
     expected: &'static str,
     checks: Vec<&'static str>,
     name: &'static str,
@@ -81,7 +82,7 @@ fn variants() -> Vec<Variant> {
         let [checks, name, _] = header.splitn(3, ": ").collect::<Vec<_>>()[..] else {
             panic!("expected `CHECK: NAME: DESCRIPTION`, got {header:?}")
         };
-        let explicit_verdict = checks.split_once(' ').filter(|(expected, _)| ["ok", "-"].contains(expected));
+        let explicit_verdict = checks.split_once(' ').filter(|(expected, _)| ["ok", "-", "note"].contains(expected));
         let (expected, checks) = explicit_verdict.unwrap_or(("FAIL", checks));
         let changes = changes.split("\n\n").filter(|change| !change.trim().is_empty());
         let code = changes.fold(REFERENCE_NODE.to_string(), |code, change| apply_change(&code, change, name));
@@ -325,7 +326,7 @@ fn leader_elected_at_the_end_of_the_wait_is_not_reported_as_missing() {
 }
 
 /// Tests all variants if `FULL=1` is set. Otherwise tests a random sample: one broken node per check, one node with an
-/// inconclusive verdict, and three correct nodes.
+/// inconclusive verdict, one with a note, and three correct nodes.
 #[test]
 #[ignore = "long, needs python3"]
 fn each_node_gets_expected_verdict() {

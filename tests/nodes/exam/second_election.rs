@@ -1,0 +1,57 @@
+//! Tests the notes of `client exam` for state that a student's node keeps from one election to the next. More such
+//! nodes are in `changes.txt`.
+
+use std::fs;
+
+use super::virtual_time::run_with_story;
+use super::{REFERENCE_NODE, client_command, decode_story_link, run_exam, variant};
+use crate::common::TempDir;
+
+/// Asserts that the node gets the note with `texts`. Returns the story of the note's link.
+#[track_caller]
+fn assert_note(name: &str, check: &str, texts: &[&str]) -> String {
+    let verdicts = run_exam([&variant(name)], &[check], "");
+    let report = &verdicts.report;
+    assert_eq!(verdicts.verdict(name, check), "note", "{report}");
+    for text in texts {
+        assert!(report.contains(text), "expected {text:?} in:\n{report}");
+    }
+
+    let command = report.lines().find(|line| line.starts_with("  See it: ")).unwrap();
+    decode_story_link(command.rsplit(' ').next().unwrap())
+}
+
+fn claim_holds_after(story: &str, claim: &str, code: &str) -> bool {
+    let dir = TempDir::new();
+    fs::write(dir.path().join("мой узел.py"), code).unwrap();
+
+    let mut command = client_command();
+    command.current_dir(dir.path()).args(["play", "мой узел.py", "-"]).env("HELD_SEED", "");
+    run_with_story(&mut command, &format!("{story}\n{claim}\n")).status.success()
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn votes_of_an_earlier_election_must_not_count() {
+    for name in ["keeps_count", "refuses_and_keeps_voters"] {
+        let texts = ["leads again while both others are stopped", "Does each election count its votes anew?"];
+        let story = assert_note(name, "alone", &texts);
+
+        assert!(story.contains("\ncrash 2 3\n"), "{story}");
+        assert!(claim_holds_after(&story, "see leader 1", &variant(name).code), "{story}");
+        assert!(!claim_holds_after(&story, "see leader 1", REFERENCE_NODE), "{story}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn former_leader_must_be_able_to_lead_again() {
+    let texts = ["never sends heartbeats as the leader again", "is not reset", "threads can only be started once"];
+    assert_note("thread_started_twice", "step-down", &texts);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn candidate_must_not_repeat_its_last_vote() {
+    assert_note("keeps_old_vote", "old-term", &["is a candidate in term 6, but votes for another node"]);
+}
