@@ -91,7 +91,11 @@ fn check_win_with_two_votes(mut trial: Trial) -> CheckResult {
 pub fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     let mut trial = start_serving_nodes(world, &["play 2 votes", "play 3 votes"])?;
 
-    if !wait_for_working_leader(&mut trial, RUN_START)? {
+    let is_completed_heartbeat = |call: &RecordedCall| call.is_heartbeat() && call.ended_at.is_some();
+    let is_working_leader = trial.wait_during_election(|trial| {
+        trial.leaders() == [STUDENT_NODE] && trial.calls_since(RUN_START, is_completed_heartbeat).len() >= 2
+    })?;
+    if !is_working_leader {
         let result = trial.inconclusive_with_problem("the check needs a leader that sends heartbeats");
         return unless_custom_voting(&mut trial, result);
     }
@@ -102,14 +106,6 @@ pub fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
         return first_heartbeat.inconclusive_as_custom_call();
     }
     Ok(trial)
-}
-
-/// Waits until the student's node leads, and has completed two heartbeats after `since`. Returns false on timeout.
-fn wait_for_working_leader(trial: &mut Trial, since: f64) -> Result<bool, CheckError> {
-    let is_completed_heartbeat = |call: &RecordedCall| call.is_heartbeat() && call.ended_at.is_some();
-    trial.wait_during_election(|trial| {
-        trial.leaders() == [STUDENT_NODE] && trial.calls_since(since, is_completed_heartbeat).len() >= 2
-    })
 }
 
 /// The number of times that [`append_until_taken`] offers the entry. The assignment allows a temporary False.
@@ -291,54 +287,4 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
         return trial.inconclusive_with_problem(NO_ENTRY_SENT);
     }
     Ok("an append is confirmed while one follower is stopped".to_string())
-}
-
-// The last two checks test a node that has led before. Its next election shows any state that it has not reset. A claim
-// would also match its first election, so their stories end with a comment.
-
-// Each rule has two lines: a requirement of Raft, and a hint in the form of a question.
-const RULE_COUNT_ANEW: &str = "A vote counts only in its term.
-  Does each election count its votes anew?";
-const RULE_LEAD_AGAIN: &str = "A former leader can be elected again.
-  Which flag, timer or thread is not reset when it steps down?";
-
-/// Lets the student's node lead, and then makes it step down. The result is inconclusive if it does not.
-fn start_as_former_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
-    let mut trial = start_as_leader(world)?;
-
-    // node_2 asks for a vote in term 99.
-    trial.execute("vote 1 99 2")?;
-
-    // A leader that refuses may still step down at a heartbeat. A stub sends none, so let a real node_2 win briefly.
-    if trial.has_leader() {
-        trial.execute("restart 2")?;
-        trial.execute("timer 2")?;
-        trial.sleep(3.0)?;
-        trial.execute("play 2 votes")?;
-    }
-    if trial.has_leader() { inconclusive("it leads", "") } else { Ok(trial) }
-}
-
-/// The second part of `alone`: checks that the votes of the first election do not count again.
-pub fn check_former_leader_alone(world: &mut World) -> Result<(), CheckError> {
-    let mut trial = start_as_former_leader(world)?;
-    trial.execute("crash 2 3")?;
-
-    if trial.wait_during_election(|trial| trial.has_leader())? {
-        let message = "node_1 steps down, and leads again while both others are stopped";
-        return trial.fail(RULE_COUNT_ANEW, message, Vec::new(), "# node_1 must not lead now.");
-    }
-    Ok(())
-}
-
-/// The second part of `step-down`: checks that a former leader wins again, and sends heartbeats.
-pub fn check_former_leader_wins(world: &mut World) -> Result<(), CheckError> {
-    let mut trial = start_as_former_leader(world)?;
-    let since = trial.now();
-
-    if !wait_for_working_leader(&mut trial, since)? {
-        let message = "node_1 steps down, and never sends heartbeats as the leader again";
-        return trial.fail(RULE_LEAD_AGAIN, message, Vec::new(), "# Both others would vote for node_1.");
-    }
-    Ok(())
 }

@@ -1,11 +1,12 @@
-//! The autograder's check `step-down`: an election while a leader is running must end with exactly one leader.
+//! The autograder's checks of a leader that steps down. An election while a leader is running must end with exactly one
+//! leader. The former leader's next election then shows any state that it has not reset.
 //!
-//! The check is not graded, because the assignment's code template does not say that a leader steps down.
+//! These checks are not graded, because the assignment's code template does not say that a leader steps down.
 //! `two_leaders.rs` causes the election, and has the part of the rule that is graded.
 
-use super::result::{CheckResult, evidence_lines, ignore_inconclusive};
-use super::single_node::check_former_leader_wins;
-use super::three_nodes::start_with_leader;
+use super::result::{CheckError, CheckResult, evidence_lines, ignore_inconclusive, inconclusive};
+use super::single_node::start_as_leader;
+use super::three_nodes::{election_evidence, has_regular_heartbeats, start_with_leader};
 use super::trial::Trial;
 use super::two_leaders::{ELECTIONS, Election, cause_election, describe_result, leader_polls};
 use crate::exam::student::history::RecordedCall;
@@ -17,6 +18,10 @@ const RULE_STEP_DOWN: &str = "A leader that learns of a newer term becomes a fol
 const RULE_FORMER_LEADER_FOLLOWS: &str =
     "A leader that steps down sends no more heartbeats. Without heartbeats, the nodes elect a new leader.
   What stops the heartbeats of a former leader, and what restarts its election timer?";
+const RULE_COUNT_ANEW: &str = "A vote counts only in its term.
+  Does each election count its votes anew?";
+const RULE_LEAD_AGAIN: &str = "A former leader can lead again.
+  Which flag, timer or thread is not reset after it votes or steps down?";
 
 /// Checks that an election while a leader is running ends with exactly one leader, which may be any node. Then
 /// checks that a former leader can lead again.
@@ -69,4 +74,48 @@ fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckRe
         evidence.push(heartbeat.evidence_line_with_remark("the latest heartbeat"));
     }
     trial.fail(RULE_FORMER_LEADER_FOLLOWS, message, evidence, "see leader")
+}
+
+// In the rest, node_1 is a former leader, and the other nodes are stubs. A claim would also match node_1's first
+// election, so the story of a failure ends with a comment.
+
+/// Lets node_1 lead, and then makes it step down. The result is inconclusive if it does not.
+fn start_as_former_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
+    let mut trial = start_as_leader(world)?;
+
+    // node_2 asks for a vote in term 5.
+    trial.execute("vote 1 5 2")?;
+
+    // A leader that refuses may still step down at a heartbeat. A stub sends none, so let a real node_2 win briefly.
+    if trial.has_leader() {
+        trial.execute("restart 2")?;
+        trial.execute("timer 2")?;
+        trial.sleep(3.0)?;
+        trial.execute("play 2 votes")?;
+    }
+    if trial.has_leader() { inconclusive("it leads", "") } else { Ok(trial) }
+}
+
+/// The second part of `alone`: checks that the votes of the first election do not count again.
+pub fn check_former_leader_alone(world: &mut World) -> Result<(), CheckError> {
+    let mut trial = start_as_former_leader(world)?;
+    trial.execute("crash 2 3")?;
+
+    if trial.wait_during_election(|trial| trial.has_leader())? {
+        let message = "node_1 steps down, and leads again while both others are stopped";
+        return trial.fail(RULE_COUNT_ANEW, message, election_evidence(&trial), "# node_1 must not lead now.");
+    }
+    Ok(())
+}
+
+/// The second part of `step-down`: checks that a former leader wins again, and keeps sending heartbeats.
+fn check_former_leader_wins(world: &mut World) -> Result<(), CheckError> {
+    let mut trial = start_as_former_leader(world)?;
+
+    // Its next timeout may be much longer than its first, so allow twice the longest that the exam tolerates.
+    if !trial.wait_until(90.0, |trial| trial.has_leader() && has_regular_heartbeats(trial))? {
+        let message = "node_1 steps down, and does not lead with regular heartbeats again";
+        return trial.fail(RULE_LEAD_AGAIN, message, election_evidence(&trial), "# Both others vote for node_1.");
+    }
+    Ok(())
 }

@@ -15,8 +15,8 @@ use raft_lab::types::NodeId;
 
 use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_ONE_VOTER_SUFFICES, RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
 use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with_remark, ignore_inconclusive};
-use super::single_node::check_former_leader_alone;
 use super::startup::{start_serving_nodes, wait_until_serving};
+use super::step_down::check_former_leader_alone;
 use super::trial::Trial;
 use super::two_leaders::leader_polls;
 use super::votes::unless_custom_voting;
@@ -305,7 +305,7 @@ fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckErr
 
     // Require several heartbeats, because a faulty leader may send one to the running follower before the call to the
     // stopped node kills its thread. Allow as much time for them as for an election.
-    let keeps_sending = trial.wait_during_election(|trial| heartbeats_since_last_election(trial) >= MIN_HEARTBEATS)?;
+    let keeps_sending = trial.wait_during_election(has_regular_heartbeats)?;
     if keeps_sending {
         return Ok(());
     }
@@ -316,7 +316,8 @@ fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckErr
     trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, &claim)
 }
 
-fn heartbeats_since_last_election(trial: &Trial) -> usize {
+/// Returns true if at least [`MIN_HEARTBEATS`] have been sent since the last vote request.
+pub fn has_regular_heartbeats(trial: &Trial) -> bool {
     let mut count = 0;
     for call in trial.world.history.peer_calls(RUN_START..) {
         if call.is_vote_request() {
@@ -325,7 +326,7 @@ fn heartbeats_since_last_election(trial: &Trial) -> usize {
             count += 1;
         }
     }
-    count
+    count >= MIN_HEARTBEATS
 }
 
 /// Checks that a node does not become the leader while both others are stopped, even if it has led before. This check
@@ -480,7 +481,7 @@ fn describe_leaders(trial: &Trial) -> String {
 }
 
 /// Returns evidence lines for the last four vote requests, and for each node's reply to `is_leader()`.
-fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
+pub fn election_evidence(trial: &Trial) -> Vec<EvidenceLine> {
     let vote_requests = trial.vote_requests();
     let skipped = vote_requests.len().saturating_sub(4);
     let mut evidence = evidence_lines(vote_requests.into_iter().skip(skipped));

@@ -154,7 +154,7 @@ const RULE_ONE_VOTE: &str = "One vote per term. A second candidate in the same t
 const RULE_KEEP_VOTE: &str = "One vote per term. A second candidate in the same term gets False.
   A heartbeat arrived between the two requests. Does heartbeat() clear the stored vote, or call something that does?";
 const RULE_SELF_VOTE: &str = "A candidate votes for itself: that is its one vote in this term.
-  Does request_vote() look at the vote that the node gave to itself? Is that vote cleared when the election ends?";
+  Does each election store that vote, in place of any older one? What clears it? Does request_vote() look at it?";
 const RULE_MAJORITY: &str = "A candidate becomes the leader with a majority: two of three votes, including its own.
   Which answers of request_vote() does the candidate count, and what does it compare the count with?";
 

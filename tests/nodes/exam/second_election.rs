@@ -4,7 +4,7 @@
 use std::fs;
 
 use super::virtual_time::run_with_story;
-use super::{REFERENCE_NODE, client_command, decode_story_link, run_exam, variant};
+use super::{REFERENCE_NODE, assert_pass, client_command, decode_story_link, run_exam, variant};
 use crate::common::TempDir;
 
 /// Asserts that the node gets the note with `texts`. Returns the story of the note's link.
@@ -46,8 +46,15 @@ fn votes_of_an_earlier_election_must_not_count() {
 #[test]
 #[ignore = "needs python3"]
 fn former_leader_must_be_able_to_lead_again() {
-    let texts = ["never sends heartbeats as the leader again", "is not reset", "threads can only be started once"];
+    let texts = ["does not lead with regular heartbeats again", "is not reset", "threads can only be started once"];
     assert_note("thread_started_twice", "step-down", &texts);
+    assert_note("one_round_only", "step-down", &["request_vote(6, 1) = True", "node_1  is_leader() = True"]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn former_leader_may_wait_longer_than_for_its_first_election() {
+    assert_pass(&[variant("slow_former_leader")], "step-down");
 }
 
 #[test]
