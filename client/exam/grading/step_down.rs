@@ -23,9 +23,11 @@ const RULE_COUNT_ANEW: &str = "A vote counts only in its term.
 const RULE_LEAD_AGAIN: &str = "A former leader can lead again.
   Which flag, timer or thread is not reset after it votes or steps down?";
 
-/// Checks that an election while a leader is running ends with exactly one leader, which may be any node. Then
-/// checks that a former leader can lead again.
+/// Checks that an election while a leader is running ends with exactly one leader, which may be any node.
 pub fn check_step_down(world: &mut World) -> CheckResult {
+    // This comes first, because a former leader whose timer stays off can make the rest inconclusive.
+    ignore_inconclusive(check_former_leader_wins(world))?;
+
     let (mut trial, _) = start_with_leader(world, &[])?;
     for _ in 0..ELECTIONS {
         let Some(election) = cause_election(&mut trial)? else {
@@ -48,10 +50,7 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
             return fail_without_single_leader(&mut trial, &election);
         }
     }
-
-    let summary = format!("an election while a leader runs ends with exactly one leader{}", exception_remark(&trial));
-    ignore_inconclusive(check_former_leader_wins(world))?;
-    Ok(summary)
+    Ok(format!("an election while a leader runs ends with exactly one leader{}", exception_remark(&trial)))
 }
 
 /// Names the latest call that was answered with an error, if any. No other check reports an exception that only a
@@ -108,7 +107,7 @@ pub fn check_former_leader_alone(world: &mut World) -> Result<(), CheckError> {
     Ok(())
 }
 
-/// The second part of `step-down`: checks that a former leader wins again, and keeps sending heartbeats.
+/// Checks that a former leader wins again, and keeps sending heartbeats.
 fn check_former_leader_wins(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_former_leader(world)?;
 
