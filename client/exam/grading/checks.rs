@@ -47,7 +47,7 @@ pub const CHECKS: [Check; 16] = [
     check(CheckGroup::Advanced, "survives", three_nodes::check_survives_failed_calls),
     check(CheckGroup::Advanced, "output", output::check_event_output),
     check(CheckGroup::Ungraded, "old-term", votes::check_old_term_denied),
-    check(CheckGroup::Ungraded, "alone", three_nodes::check_no_leader_when_alone),
+    check(CheckGroup::Ungraded, "alone", step_down::check_alone),
     check(CheckGroup::Ungraded, "step-down", step_down::check_step_down),
 ];
 

@@ -6,7 +6,7 @@
 
 use super::result::{CheckError, CheckResult, evidence_lines, ignore_inconclusive, inconclusive};
 use super::single_node::start_as_leader;
-use super::three_nodes::{election_evidence, has_regular_heartbeats, start_with_leader};
+use super::three_nodes::{check_no_leader_when_alone, election_evidence, has_regular_heartbeats, start_with_leader};
 use super::trial::Trial;
 use super::two_leaders::{ELECTIONS, Election, cause_election, describe_result, leader_polls};
 use crate::exam::student::history::RecordedCall;
@@ -95,16 +95,19 @@ fn start_as_former_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     if trial.has_leader() { inconclusive("it leads", "") } else { Ok(trial) }
 }
 
-/// The second part of `alone`: checks that the votes of the first election do not count again.
-pub fn check_former_leader_alone(world: &mut World) -> Result<(), CheckError> {
-    let mut trial = start_as_former_leader(world)?;
+/// Checks that a node does not lead while both others are stopped: neither after its start, nor with the votes of an
+/// election that it has won before.
+pub fn check_alone(world: &mut World) -> CheckResult {
+    let summary = check_no_leader_when_alone(world)?;
+
+    let Ok(mut trial) = start_as_former_leader(world) else { return Ok(summary) };
     trial.execute("crash 2 3")?;
 
     if trial.wait_during_election(|trial| trial.has_leader())? {
         let message = "node_1 steps down, and leads again while both others are stopped";
         return trial.fail(RULE_COUNT_ANEW, message, election_evidence(&trial), "# node_1 must not lead now.");
     }
-    Ok(())
+    Ok(summary)
 }
 
 /// Checks that a former leader wins again, and keeps sending heartbeats.

@@ -14,9 +14,8 @@ use raft_lab::http::xml_rpc::Value;
 use raft_lab::types::NodeId;
 
 use super::problem::{RULE_ONE_FOLLOWER_SUFFICES, RULE_ONE_VOTER_SUFFICES, RULE_STABLE_LEADER, RULE_TOLERATE_CRASHES};
-use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with_remark, ignore_inconclusive};
+use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with_remark};
 use super::startup::{start_serving_nodes, wait_until_serving};
-use super::step_down::check_former_leader_alone;
 use super::trial::Trial;
 use super::two_leaders::leader_polls;
 use super::votes::unless_custom_voting;
@@ -329,9 +328,8 @@ pub fn has_regular_heartbeats(trial: &Trial) -> bool {
     count >= MIN_HEARTBEATS
 }
 
-/// Checks that a node does not become the leader while both others are stopped, even if it has led before. This check
-/// is not graded, because the assignment's code template lets a candidate compute its majority from only the nodes that
-/// reply.
+/// Checks that a node does not become the leader while both others are stopped. This check is not graded, because the
+/// assignment's code template lets a candidate compute its majority from only the nodes that reply.
 pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
     trial.wait_during_election(|trial| trial.has_leader() || has_called_stopped_node(trial))?;
@@ -349,8 +347,6 @@ pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
     if !has_called_stopped_node(&trial) {
         return inconclusive_as_no_stopped_node_called(&trial);
     }
-
-    ignore_inconclusive(check_former_leader_alone(world))?;
     Ok("a node does not become leader while both others are stopped".to_string())
 }
 
