@@ -109,9 +109,16 @@ pub fn inconclusive<T>(reason: impl Into<String>, hint: &str) -> Result<T, Check
     Err(CheckError::Inconclusive(reason.into(), None, hint.into()))
 }
 
-/// For an optional part of a check: keeps a failure, but lets the check go on if the part could not be tested.
-pub fn ignore_inconclusive(result: Result<(), CheckError>) -> Result<(), CheckError> {
-    if let Err(CheckError::Inconclusive(..)) = result { Ok(()) } else { result }
+/// Runs a further `part` of a check, unless `result` is a failure. Only a failure of that part replaces `result`.
+pub fn with_optional_part(result: CheckResult, part: impl FnOnce() -> Result<(), CheckError>) -> CheckResult {
+    if let Err(CheckError::Fail(_)) = result {
+        return result;
+    }
+
+    match part() {
+        Err(failure @ CheckError::Fail(_)) => Err(failure),
+        _ => result,
+    }
 }
 
 impl From<StoryError> for CheckError {

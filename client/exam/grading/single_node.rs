@@ -20,7 +20,7 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 
 use super::problem::{RULE_BECOME_LEADER, RULE_ONE_FOLLOWER_SUFFICES, rule_for_exception};
 use super::result::{
-    CheckError, CheckResult, evidence_lines, evidence_lines_with_remark, ignore_inconclusive, inconclusive,
+    CheckError, CheckResult, evidence_lines, evidence_lines_with_remark, inconclusive, with_optional_part,
 };
 use super::startup::start_serving_nodes;
 use super::timing::LEADER_WAIT_SECS;
@@ -133,14 +133,8 @@ pub fn append_until_taken(trial: &mut Trial) -> Result<Option<RecordedCall>, Che
 
 /// Checks that neither a leader nor another node returns True for an entry that no second node has accepted.
 pub fn check_no_ack_without_replication(world: &mut World) -> CheckResult {
-    let leader_result = check_answers_of_leader(world);
-    if let Err(CheckError::Fail(_)) = leader_result {
-        return leader_result;
-    }
-
     // The assignment's client calls only the leader, so another node need not cope with the call. It may even hang.
-    ignore_inconclusive(check_answer_of_non_leader(world))?;
-    leader_result
+    with_optional_part(check_answers_of_leader(world), || check_answer_of_non_leader(world))
 }
 
 /// Appends an entry at a node that has just started, as happens if the leader restarts after the client has found it.

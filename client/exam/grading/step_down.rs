@@ -4,7 +4,7 @@
 //! These checks are not graded, because the assignment's code template does not say that a leader steps down.
 //! `two_leaders.rs` causes the election, and has the part of the rule that is graded.
 
-use super::result::{CheckError, CheckResult, evidence_lines, ignore_inconclusive, inconclusive};
+use super::result::{CheckError, CheckResult, evidence_lines, inconclusive, with_optional_part};
 use super::single_node::start_as_leader;
 use super::three_nodes::{check_no_leader_when_alone, election_evidence, has_regular_heartbeats, start_with_leader};
 use super::trial::Trial;
@@ -23,11 +23,13 @@ const RULE_COUNT_ANEW: &str = "A vote counts only in its term.
 const RULE_LEAD_AGAIN: &str = "A former leader can lead again.
   Which flag, timer or thread is not reset after it votes or steps down?";
 
-/// Checks that an election while a leader is running ends with exactly one leader, which may be any node.
 pub fn check_step_down(world: &mut World) -> CheckResult {
-    // This comes first, because a former leader whose timer stays off can make the rest inconclusive.
-    ignore_inconclusive(check_former_leader_wins(world))?;
+    // A former leader whose timer stays off can make the first part inconclusive. The second part then names the bug.
+    with_optional_part(check_one_leader(world), || check_leads_again(world))
+}
 
+/// Checks that an election while a leader is running ends with exactly one leader, which may be any node.
+fn check_one_leader(world: &mut World) -> CheckResult {
     let (mut trial, _) = start_with_leader(world, &[])?;
     for _ in 0..ELECTIONS {
         let Some(election) = cause_election(&mut trial)? else {
@@ -111,7 +113,7 @@ pub fn check_alone(world: &mut World) -> CheckResult {
 }
 
 /// Checks that a former leader wins again, and keeps sending heartbeats.
-fn check_former_leader_wins(world: &mut World) -> Result<(), CheckError> {
+fn check_leads_again(world: &mut World) -> Result<(), CheckError> {
     let mut trial = start_as_former_leader(world)?;
 
     // Its next timeout may be much longer than its first, so allow twice the longest that the exam tolerates.

@@ -11,7 +11,7 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
 
 use super::problem::{Problem, RULE_ANSWER_CALLS};
-use super::result::{CheckError, CheckResult, ignore_inconclusive};
+use super::result::{CheckError, CheckResult, with_optional_part};
 use super::startup::start_serving_nodes;
 use super::timing::LEADER_WAIT_SECS;
 use super::trial::Trial;
@@ -177,12 +177,11 @@ pub fn check_old_term_denied(world: &mut World) -> CheckResult {
     }
 
     inconclusive_if_unanswered(&trial, &old_term_request)?;
+    let result = Ok("a node refuses a vote request from an older term".to_string());
 
     // Once the node is a candidate, its vote for node_2 is from an older term too, and must not be granted again.
-    if let Ok(Some(own_request)) = wait_for_election(&mut trial, RUN_START) {
-        ignore_inconclusive(check_during_election(&mut trial, &own_request))?;
-    }
-    Ok("a node refuses a vote request from an older term".to_string())
+    let Ok(Some(own_request)) = wait_for_election(&mut trial, RUN_START) else { return result };
+    with_optional_part(result, || check_during_election(&mut trial, &own_request))
 }
 
 /// Starts the student's node, and immediately requests its vote for node_2 in [`FIRST_TERM`]. Returns the trial and
