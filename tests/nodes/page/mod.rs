@@ -521,12 +521,18 @@ fn page_is_accessible() {
     // With reduced motion, there are no transitions and no animated messages.
     let transition_duration = "getComputedStyle(document.querySelector('.node .disc')).transitionDuration";
     let start_playback = "Page.run.goLive(); Page.run.lookAt(Page.run.tape.lines.find(l => l.client)); document.getElementById('play').click()";
+    // The messages fly only for a moment, which polling could miss.
+    browser.run_script(
+        "Page.flown = 0;
+         const count = () => { Page.flown += document.querySelectorAll('.flight').length };
+         new MutationObserver(count).observe(document.querySelector('.flights'), { childList: true })",
+    );
     browser.run_script(start_playback);
-    browser.wait_until("document.querySelector('.flight')");
+    browser.wait_until("Page.flown > 0");
     assert_ne!(browser.eval(transition_duration), "0s");
     browser.emulate_media_feature("prefers-reduced-motion", "reduce");
     assert_eq!(browser.eval(transition_duration), "0s");
-    browser.run_script(&format!("Page.flown = 0; new MutationObserver(() => {{ Page.flown += document.querySelectorAll('.flight').length }}).observe(document.querySelector('.flights'), {{childList: true}}); {start_playback}"));
+    browser.run_script(&format!("Page.flown = 0; {start_playback}"));
     let position: usize = browser.eval("Page.run.view.pos").parse().unwrap();
     browser.wait_until(&format!("Page.run.view.pos > {position} + 4 || Page.run.view.pos === null"));
     assert_eq!(browser.eval("Page.flown"), "0");
