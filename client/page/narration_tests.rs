@@ -38,7 +38,7 @@ fn stops_show_what_their_sentences_are_about() {
         ("stale-leader", "The read waits", "request:read,state:waiting"),
         (
             "stale-leader",
-            "the read has failed",
+            "The read has failed",
             "request:read,state:failed,answer:error when node_1 stepped down: no leader",
         ),
         // These steps have more than six rows, and the message is among the last.
@@ -121,8 +121,9 @@ fn learning_path_explains_each_word_where_it_first_uses_it() {
         ("client", "a program that uses the cluster"),
         ("committed", "it is permanent"),
         ("commitIndex", "the highest index"),
-        ("heartbeat", "Every 2 s"),
-        ("pre-vote", "asks whether the others would vote"),
+        ("heartbeat", "every 2 s"),
+        ("applied", "Only committed entries are executed"),
+        ("pre-vote", "asks whether a majority would vote"),
         ("up-to-date", "it ends at 2@1"),
         ("§", "of the Raft paper"),
         ("nextIndex", "the next entry to send"),
@@ -136,4 +137,22 @@ fn learning_path_explains_each_word_where_it_first_uses_it() {
     for word in ["matchIndex", "replicat", "state machine"] {
         assert!(!path.concat().contains(word), "no lesson explains {word:?}");
     }
+}
+
+#[test]
+fn learning_path_says_what_the_paper_lacks() {
+    let path = Vec::from_iter(LEARNING_PATH.iter().flat_map(|name| sentences(text_of(name))));
+    for addition in ["pre-vote", "check-quorum", "resets nextIndex"] {
+        let first_use = path.iter().find(|sentence| sentence.contains(addition)).expect(addition);
+        assert!(first_use.contains(" add") && first_use.contains("paper"), "{first_use}");
+    }
+}
+
+#[test]
+fn learning_path_is_short() {
+    let path = LEARNING_PATH.iter().flat_map(|name| sentences(text_of(name)));
+    let words = path.flat_map(str::split_whitespace).filter(|word| !["#", "?", "|"].contains(word));
+
+    let word_count = words.count();
+    assert!(word_count <= 1750, "{word_count} words");
 }

@@ -8,7 +8,7 @@ use crate::common::manual;
 const LESSONS: [&str; 6] = ["basics", "dead-leader", "split-vote", "denied-vote", "log-repair", "stale-leader"];
 
 /// A part of a stop's text, and what the picture must show at that stop, as course.js describes it.
-const LESSON_STOPS: [(&str, &str); 12] = [
+const LESSON_STOPS: [(&str, &str); 14] = [
     ("Only now does the client", "columns: voted For commit Index; bars: ;"),
     ("Only now does the client", "clients: client of node_1 append \"SET 5\" answer: ok 2@1;"),
     ("Every request was denied", "Lesson 3 of 6;"),
@@ -16,14 +16,16 @@ const LESSON_STOPS: [(&str, &str); 12] = [
         "node_2 denies the vote",
         "node_2 to node_3 ✗ RequestVote reply term 2 voteGranted false because my log ends at 2@1",
     ),
+    ("Acknowledgements raise it", "nextIndex: – 4 2;"),
+    ("It is now 4 (the bar)", "nextIndex: – 4 4; columns: next Index; bars: 3,3;"),
     ("names 3@3", "node_1 to node_3 → AppendEntries term 3 prevLogIndex@prevLogTerm 3@3 entries [] in flight;"),
     ("it sends a rejection", "in flight: ✗; votedFor: ; nextIndex: – 4 4; columns: next Index;"),
     ("it sends a rejection", "success false because I lack 3@3"),
     ("has gone back from 4 to 2", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
     ("The read waits", "entries [] leaderCommit 1 lost;"),
     ("The read waits", "client of node_1 read waiting…;"),
-    ("the read has failed", "client of node_1 read error when node_1 stepped down: no leader;"),
-    ("a leader answers a read only if", "More stories Puzzles "),
+    ("The read has failed", "client of node_1 read error when node_1 stepped down: no leader;"),
+    ("a leader answers a read only if", "The guide More stories Puzzles "),
 ];
 
 const OTHER_STOPS: [(&str, &str); 6] = [
