@@ -8,11 +8,11 @@
 
   class Player {
     /**
-     * `on.at()`: how many lines the page shows; `on.show(pos)`: it is to show this many; `on.fly()`: messages have moved;
-     * `on.end()`: there are no more lines.
+     * `on.at()`: how many lines the page shows; `on.show(pos)`: it is to show this many; `on.move()`: messages and timers
+     * have moved; `on.end()`: there are no more lines.
      * @param {{lines: any[]}} tape
      * @param {HTMLSelectElement} speed 'slow' or 'real'
-     * @param {{at: () => number, show: (pos: number) => void, fly: () => void, end: () => void}} on
+     * @param {{at: () => number, show: (pos: number) => void, move: () => void, end: () => void}} on
      */
     constructor(tape, speed, on) {
       this.tape = tape;
@@ -40,15 +40,17 @@
 
     get isSlow() { return this.speed.value === 'slow'; }
 
+    get showsFlights() { return this.playing && this.isSlow && !calm.matches; }
+
     /**
      * How long the step from one line to the next takes on the screen, in milliseconds.
-     * @param {{at: number}} from
+     * @param {{at: number, kind: string}} from
      * @param {{at: number, kind: string}} to
      */
     pace(from, to) {
       const gap = Math.max(0, to.at - from.at);
       if (!this.isSlow) return Math.min(gap, 2000);
-      const quiet = to.kind === 'beatHeard' || to.kind === 'beatSent';
+      const quiet = from.kind !== 'story' && (to.kind === 'beatHeard' || to.kind === 'beatSent');
       return Math.min(900, Math.max(quiet ? 60 : 260, gap));
     }
 
@@ -77,13 +79,23 @@
       if (words || ends) this.stop();
       else this.frame = requestAnimationFrame(() => this.next());
       if (pos !== at) this.on.show(pos);
-      else if (this.isSlow && !calm.matches) this.on.fly();
+      else if (!calm.matches) this.on.move();
       if (ends) this.on.end();
+    }
+
+    // While playing: how far the animation has come, from 0 at the last line that is shown to 1 at the next line.
+    progress() {
+      const pos = this.on.at();
+      const [shown, next] = [this.tape.lines[pos - 1], this.tape.lines[pos]];
+      if (!this.playing || !shown || !next) return 0;
+
+      const remaining = this.timeOf(pos) - (performance.now() - this.began);
+      return remaining > 0 ? 1 - remaining / this.pace(shown, next) : 1;
     }
 
     // The messages that are on their way: see `flight` in meaning.js.
     flights() {
-      if (!this.playing || !this.isSlow || calm.matches) return [];
+      if (!this.showsFlights) return [];
       const { lines } = this.tape;
       const now = performance.now() - this.began;
       const found = [];
@@ -91,6 +103,9 @@
         const line = lines[pos];
         const arrives = this.timeOf(pos);
         for (const cause of line.causes) {
+          // In a story, a message waits at its sender until a later command delivers it: see `flights` in story.js.
+          if (cause.step !== line.step) continue;
+
           const left = this.times.get(cause);
           if (left <= now && left < arrives) found.push(...meaning.flight(cause, line, (now - left) / (arrives - left)));
         }

@@ -176,10 +176,25 @@
       return { ...state, factsOnly, messages: this.play.underWay(step), variables };
     }
 
-    // The time that is shown. A `run` command at the end lasts beyond its last line.
+    // The time that is shown. In an animation, it runs on towards the next line. A `run` command at the end lasts beyond
+    // its last line.
     clock(state) {
-      const command = this.page.tape.lines.findLast((line) => line.kind === 'story');
+      const { player, tape } = this.page;
+      const next = tape.lines[this.page.at()];
+      if (next?.at > state.at) return state.at + (next.at - state.at) * player.progress();
+
+      const command = tape.lines.findLast((line) => line.kind === 'story');
       return command && this.isOver() && !state.held ? Math.max(state.at, command.at + runTime(command.words)) : state.at;
+    }
+
+    // In an animation: the waiting messages that a command has just released. They arrive before the next line.
+    flights() {
+      const { player, tape } = this.page;
+      const command = tape.lines[this.page.at() - 1];
+      if (!player.showsFlights || command?.kind !== 'story' || !/^(deliver|run)/.test(command.words)) return [];
+
+      const released = this.play.underWay(command.step - 1).filter(({ gone }) => gone === command.step);
+      return released.map((one) => ({ ...one, share: player.progress(), term: termOf(one) || 0, sign: meaning.message(one.text)[0] }));
     }
 
     // Would the sentence on top answer a question that is open, or that the story is playing towards?
@@ -201,16 +216,20 @@
     show(ring, state) {
       const at = this.page.at();
       const messages = this.play.underWay(this.step());
-      ring.drawLetters(messages);
-      // In an animation, a client's answer must not appear before the lines that lead to it.
-      const isMidStep = this.page.player.playing && this.page.tape.lines[at]?.step === this.step();
-      this.narration.show(this.run.narration, isMidStep ? this.step() - 1 : this.step(), ring);
+
+      // In an animation, a new message or a client's answer must not appear before the lines that lead to it.
+      const { player, tape: { lines } } = this.page;
+      const { step, kind } = lines[at - 1] ?? {};
+      const isMidStep = player.playing && (kind === 'story' || lines[at]?.step === step);
+      ring.drawLetters(isMidStep ? this.play.underWay(step).filter(({ sent }) => sent < step) : messages);
+      this.narration.show(this.run.narration, isMidStep ? step - 1 : this.step(), ring);
+
       ring.letters.ariaDisabled = String(this.screen.isFolded);
       ring.drawGrips(state, this.tools.click === 'drop');
       this.tools.show(state, messages.length, Boolean(this.running));
       this.tools.run.classList.toggle('main', !this.screen.isQuiet);
       this.tools.suggest(this.play.story);
-      this.words.show(at, this.isOver(), this.page.player.playing);
+      this.words.show(at, this.isOver(), player.playing);
     }
   }
 

@@ -49,9 +49,27 @@ fn linked_stories(guide: &str) -> Vec<&str> {
     names
 }
 
-fn wait_for_story(browser: &Browser, name: &str) {
+pub fn wait_for_story(browser: &Browser, name: &str) {
     let title = format!("Page.run.story.play.ready.find(story => story.name === '{name}').title");
     browser.wait_until(&format!("location.hash === '#{name}' && {STORY_TEXT}.startsWith({title})"));
+}
+
+/// Opens a lesson at its first stop.
+pub fn open_lesson(browser: &Browser, name: &str) {
+    // The same address would not open the lesson again.
+    browser.run_script("location.hash = '#start'");
+    browser.wait_until("document.body.matches('.menu')");
+    browser.run_script(&format!("location.hash = '#{name}'"));
+    wait_for_story(browser, name);
+}
+
+/// Steps forward to the stop whose sentence contains `words`.
+pub fn go_to_stop(browser: &Browser, words: &str) {
+    browser.run_script(&format!(
+        "const {{ story, step }} = Page.run;
+         while (!story.isOver() && !story.words.at(story.page.at()).words.includes({words:?})) step(1)"
+    ));
+    browser.wait_until(&format!("{STORY_TEXT}.includes({words:?})"));
 }
 
 fn describe_stop(browser: &Browser) -> String {

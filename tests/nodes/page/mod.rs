@@ -17,6 +17,7 @@
 //! - `Page.run.view.pos`: the point in the history that the page shows, or `null` if it shows the latest state.
 //! - `Page.fold`: functions that compute and query the cluster state.
 
+mod animation;
 mod course;
 mod fonts;
 mod laptop;

@@ -104,6 +104,9 @@ fn single_file_page_works_offline_and_matches_client() {
     assert!(last_stop.ends_with("A real cluster"), "{last_stop}");
     super::course::follow_the_other_stories(&browser);
 
+    super::animation::assert_arc_shrinks(&browser);
+    super::animation::assert_messages_fly_when_delivered(&browser);
+
     // Solve a puzzle. The page must remember the result, even though it was opened from a `file://` URL.
     browser.run_script("location.hash = '#nobody-wins'");
     for node in 1..=3 {
