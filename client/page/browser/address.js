@@ -23,6 +23,7 @@
   }
 
   function write() {
+    clearTimeout(timer);
     timer = 0;
     if (!wanted) return;
     if (done('replaceState', wanted.state, wanted.url)) wanted = null;
@@ -41,6 +42,10 @@
     if (done('replaceState', place, wanted?.url) && done('pushState', state, url)) wanted = null;
     else stay(state, url);
   }
+
+  // A change that still waits must be made before the reader reloads the page, or follows a link.
+  addEventListener('beforeunload', write);
+  addEventListener('click', ({ target }) => { if (target.closest('a')) write(); });
 
   // The reader has used the browser's Back or Forward button.
   addEventListener('popstate', () => { wanted = null; });

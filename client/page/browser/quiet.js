@@ -16,23 +16,45 @@
     /**
      * @param {HTMLElement} box gets the button that shows the controls
      * @param {() => void} onChange
+     * @param {() => void} goOn advances the story
      */
-    constructor(box, onChange) {
+    constructor(box, onChange, goOn) {
       this.wantsControls = false;
       this.isFolded = false;
       this.isQuiet = false;
+      // The reader has used the mouse since the last press of Tab.
+      this.hasClicked = false;
 
       this.warning = make('span', 'hint');
       this.toggle = button('', () => {
         this.wantsControls = !this.wantsControls;
         onChange();
       });
-      // The mouse does not take the focus, so that the space key still advances the story.
-      this.toggle.addEventListener('mousedown', (/** @type {Event} */ event) => event.preventDefault());
       box.append(this.toggle, this.warning);
 
       // Each story opens with folded controls. The reader's own moves change the address without this event.
       addEventListener('hashchange', () => { this.wantsControls = false; });
+
+      addEventListener('pointerdown', () => { this.hasClicked = true; });
+      addEventListener('keydown', (event) => this.onKey(event, goOn), { capture: true });
+    }
+
+    /**
+     * After a click, the space key advances the story, instead of pressing the control that has the focus. Only a text
+     * field keeps that key, and a control that was reached with Tab.
+     * @param {KeyboardEvent} event
+     * @param {() => void} goOn
+     */
+    onKey(event, goOn) {
+      if (event.key === 'Tab') this.hasClicked = false;
+
+      const focused = /** @type {HTMLInputElement} */ (event.target);
+      if (event.key !== ' ' || !this.isQuiet || !this.hasClicked || focused.type === 'text') return;
+
+      focused.blur();
+      event.preventDefault();
+      event.stopPropagation();
+      goOn();
     }
 
     /**

@@ -48,7 +48,8 @@
     if (!progress || !story.screen.isFolded) return;
 
     if (direction > 0 && next) {
-      location.hash = next.name;
+      address.go({ pos }, null, `#${next.name}`);
+      play.open();
     } else if (direction < 0 && previous) {
       // A story whose place has no position opens at its end.
       address.go({ pos }, { pos: null }, `#${previous.name}`);

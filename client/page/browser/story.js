@@ -19,7 +19,7 @@
       // An object while Run is on, and a new one each time; else null.
       this.running = null;
       this.isNarrated = false;
-      this.screen = new QuietScreen(unfold, page.touch);
+      this.screen = new QuietScreen(unfold, page.touch, page.goOn);
       this.narration = new Narration(traffic);
       this.play = new Play({
         show: (run, place) => this.take(run, place),
@@ -123,7 +123,8 @@
       tape.add(run.lines.slice(0, this.words.open(run.lines, 0)));
       this.judge();
       const line = place && place.pos && tape.lines[place.pos - 1];
-      if (line) this.page.look(line);
+      if (line && this.isNarrated) this.page.stopAt(place.pos);
+      else if (line) this.page.look(line);
       else if (!place && this.words.all.length && !run.goal) this.page.start();
       else if (!place && file) this.page.lookAtBroken();
       this.page.touch();

@@ -51,7 +51,7 @@
     }
 
     // Finds the words in the lines of a story. The right answer stands first, so the answers are removed from the
-    // lines. `place`: where the reader was already; what was asked before is not asked again.
+    // lines. `place`: where the reader was already. A question before it is not asked again, but one at it is.
     begin(lines, { title, ready, goal, choosesLevel, file }, place, showsMenu) {
       const known = place ? this.all : [];
       this.all = [];
@@ -66,7 +66,7 @@
         if (title && one.words.startsWith(`${title.title}: `)) one.words = one.words.slice(title.title.length + 2).replace(/^(?!node_)./, (char) => char.toUpperCase());
         const before = known.find(({ words }) => words === one.words);
         if (before && before.answer !== undefined) one.answer = before.answer;
-        else if (place && one.hidesRest && at < (place.pos ?? Infinity)) one.answer = null;
+        else if (place && one.hidesRest && at + 1 < (place.pos ?? Infinity)) one.answer = null;
         if (one.answers.length) Object.assign(line, { words: `? ${one.words}`, raw: line.raw.split('|')[0].trimEnd() });
         this.all.push(one);
       });

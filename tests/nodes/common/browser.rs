@@ -180,6 +180,11 @@ impl Browser {
         self.session_request("POST", "/url", &Json::object([("url", Json::string(url))]).to_string());
     }
 
+    /// Reloads the page, as the browser's button does.
+    pub fn reload(&self) {
+        self.session_request("POST", "/refresh", "{}");
+    }
+
     /// Runs a function body on the page. Returns its result as text.
     pub fn run_script(&self, script: &str) -> String {
         let body = Json::object([("script", Json::string(script)), ("args", Json::Array(Vec::new()))]);
@@ -237,6 +242,18 @@ impl Browser {
         ]);
         let body = Json::object([("actions", Json::Array(vec![keyboard]))]);
         self.session_request("POST", "/actions", &body.to_string());
+    }
+
+    /// Clicks the centre of the first element that matches `selector`. Unlike a script's click, this moves the focus.
+    pub fn click_with_mouse(&self, selector: &str) {
+        let position = self.run_script(&format!(
+            r#"const {{ x, y, width, height }} = document.querySelector({selector:?}).getBoundingClientRect();
+               return `"x":${{x + width / 2}},"y":${{y + height / 2}}`"#
+        ));
+        for kind in ["mousePressed", "mouseReleased"] {
+            let event = format!(r#"{{"type":"{kind}",{position},"button":"left","clickCount":1}}"#);
+            self.devtools("Input.dispatchMouseEvent", &event);
+        }
     }
 
     /// Returns the warnings and errors on the browser console.

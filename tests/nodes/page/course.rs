@@ -202,14 +202,6 @@ fn controls_bring_back_the_events_and_the_steps_by_line() {
         .run_script("Page.run.lookAt(Page.run.tape.lines.find(line => line.kind === 'voteSelf' && line.term === 2))");
     browser.wait_until("/PreVote reply\\s+term 1/.test(traffic.innerText)");
 
-    // A lesson that was entered backwards does not jump to its end on a reload.
-    browser.run_script("location.hash = '#split-vote'");
-    wait_for_story(&browser, "split-vote");
-    browser.press_keys(LEFT);
-    wait_for_story(&browser, "dead-leader");
-    browser.press_keys(LEFT);
-    browser.wait_until("history.state === null");
-
     browser.run_script("location.hash = '#stale-leader'");
     wait_for_story(&browser, "stale-leader");
     browser.press_keys(&RIGHT.repeat(6));

@@ -9,8 +9,6 @@ use super::*;
 use crate::common::client_harness::run_client;
 use crate::load::output_under_load::append_items;
 
-const ESCAPE: &str = "\u{e00c}";
-
 /// Opens the walkthrough, steps through it with the arrow key, and returns its captions, one per line.
 pub fn walkthrough_captions(browser: &Browser) -> String {
     click(browser, "See it again, slowly");

@@ -24,6 +24,7 @@ mod laptop;
 mod live;
 mod old_strings;
 mod paging;
+mod place;
 mod play;
 #[cfg(unix)] // these tests run a bash script
 mod playground;
@@ -60,6 +61,7 @@ const LEFT: &str = "\u{e012}";
 const RIGHT: &str = "\u{e014}";
 const END: &str = "\u{e010}";
 const ENTER: &str = "\u{e007}";
+const ESCAPE: &str = "\u{e00c}";
 
 /// Asserts that the console has no warnings or errors, and that the page has made no request to another server.
 #[track_caller]
