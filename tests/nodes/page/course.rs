@@ -144,6 +144,23 @@ pub fn follow_the_other_stories(browser: &Browser) {
     assert_stops_show(&stops, &OTHER_STOPS);
 }
 
+pub fn assert_lessons_fit_a_phone(browser: &Browser) {
+    browser.set_viewport(390, 844);
+    for name in LESSONS {
+        open_lesson(browser, name);
+        assert_eq!(browser.run_script(include_str!("phone.js")), "", "{name}");
+    }
+}
+
+#[test]
+#[ignore = "needs chromedriver"]
+fn phone_shows_the_sentence_the_button_and_the_logs_together() {
+    let browser = Browser::start();
+    let _client = open_story(&browser, "#start");
+    assert_lessons_fit_a_phone(&browser);
+    assert_no_page_errors(&browser);
+}
+
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn live_page_leads_through_the_lessons_and_the_guide_on_a_quiet_screen() {
