@@ -45,16 +45,15 @@
     }
 
     const { progress, previous, next } = play.title ?? {};
-    if (!progress || !story.screen.isFolded) return;
+    const neighbour = direction > 0 ? next : previous;
+    if (!progress || !neighbour || !story.screen.isFolded) return;
 
-    if (direction > 0 && next) {
-      address.go({ pos }, null, `#${next.name}`);
-      play.open();
-    } else if (direction < 0 && previous) {
-      // A story whose place has no position opens at its end.
-      address.go({ pos }, { pos: null }, `#${previous.name}`);
-      play.open();
-    }
+    // The key may be pressed again while that lesson is loading.
+    if (location.hash === `#${neighbour.name}`) return;
+
+    // A story opens at its beginning if it has no place, and at its end if the place has no position.
+    address.go({ pos }, direction > 0 ? null : { pos: null }, `#${neighbour.name}`);
+    play.open();
   }
 
   /**

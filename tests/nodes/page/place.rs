@@ -128,7 +128,8 @@ pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
     assert_space_goes_on(browser);
 
     go_to_stop(browser, "The rule: ");
-    browser.press_keys(SPACE);
+    // The second step comes while the next lesson is loading.
+    browser.run_script("Page.run.step(1); Page.run.step(1)");
     wait_for_story(browser, "split-vote");
     browser.run_script("history.back()");
     wait_for_stop(browser, "The rule: a node writes");
