@@ -120,6 +120,8 @@ pub fn walk_the_lessons(browser: &Browser) -> String {
         }
     }
     assert_eq!(describe_stop(browser), stops[0]);
+
+    browser.run_script("delete Page.run.player.pace");
     stops[stops.len() - 1].clone()
 }
 
