@@ -46,13 +46,15 @@
 
     const { progress, previous, next } = play.title ?? {};
     const neighbour = direction > 0 ? next : previous;
-    if (!progress || !neighbour || !story.screen.isFolded) return;
+    const isUnmodifiedLesson = progress && run.narration;
+    if (!isUnmodifiedLesson || !neighbour) return;
 
     // The key may be pressed again while that lesson is loading.
     if (location.hash === `#${neighbour.name}`) return;
 
     // A story opens at its beginning if it has no place, and at its end if the place has no position.
     address.go({ pos }, direction > 0 ? null : { pos: null }, `#${neighbour.name}`);
+    story.screen.wantsControls = false;
     play.open();
   }
 

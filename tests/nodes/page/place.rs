@@ -84,6 +84,13 @@ pub fn assert_keys_and_clicks_keep_the_place(browser: &Browser) {
     wait_for_stop(browser, STOPS[2]);
     browser.press_keys(&format!("{RIGHT}{END}"));
     wait_for_stop(browser, "The rule: ");
+
+    // At the end, the next sentence is in the next lesson, which opens without the controls.
+    browser.click_with_mouse("#unfold button");
+    browser.wait_until("!document.body.matches('.folded')");
+    browser.press_keys(SPACE);
+    wait_for_story(browser, "split-vote");
+    assert_eq!(browser.eval("document.body.matches('.folded')"), "true");
 }
 
 pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
