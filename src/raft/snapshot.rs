@@ -76,7 +76,7 @@ impl Raft {
         }
 
         // Extension (`divergence.rs`): do not receive a snapshot again that is known to conflict with this node's log.
-        if self.diverged_at.is_some() && self.discarded_snapshot == Some(meta) {
+        if self.conflicting_snapshot == Some(meta) {
             self.refuse_without_report(leader, meta.last);
             return;
         }
@@ -178,8 +178,8 @@ impl Raft {
         self.incoming_snapshot = None;
 
         // The leader verifies its file and resends it. The same snapshot may fail many times, so report it only once.
-        if self.discarded_snapshot != Some(meta) {
-            self.discarded_snapshot = Some(meta);
+        if self.reporting.failed_snapshot != Some(meta) {
+            self.reporting.failed_snapshot = Some(meta);
             self.report_error(format!("discarded the snapshot through {}: {reason}; requesting it again", meta.last));
         }
 
@@ -205,7 +205,7 @@ impl Raft {
 
         // Extension (`divergence.rs`).
         if !extends_state && self.config.rules.compares_contents() {
-            self.discarded_snapshot = Some(meta);
+            self.conflicting_snapshot = Some(meta);
             let description = format!("its snapshot through {} lacks entries that are committed here", meta.last);
             self.refuse_leader_log(leader, meta.last, &description);
             return;

@@ -64,8 +64,6 @@ pub struct Raft {
     /// The snapshot that replaces the log up to its base.
     pub(super) snapshot: Option<SnapshotMeta>,
     pub(super) incoming_snapshot: Option<IncomingSnapshot>,
-    /// The last snapshot from a leader that this node discarded. If it is discarded again, no second error is printed.
-    pub(super) discarded_snapshot: Option<SnapshotMeta>,
 
     // Extensions.
     /// Detects nodes that have lost their data, so that their messages can be ignored (`trust.rs`).
@@ -75,6 +73,8 @@ pub struct Raft {
     /// Set if a leader's log differs from this one at or before this index, in a way that Raft rules out. A restore
     /// from backups can cause that (`divergence.rs`).
     pub(super) diverged_at: Option<Index>,
+    /// The leader's snapshot that has shown that divergence, if one has. It is not received again.
+    pub(super) conflicting_snapshot: Option<SnapshotMeta>,
     /// Detects a high rate of client appends (`commit_delay.rs`).
     pub(super) append_burst: BurstDetector,
 }
@@ -185,6 +185,8 @@ pub struct ReportState {
     pub reported_commit: Index,
     /// When the election timer will fire. A node that is asked for its vote prints how much time it had left.
     pub election_deadline: Option<Duration>,
+    /// The last snapshot whose failed transfer has an ERROR line.
+    pub failed_snapshot: Option<SnapshotMeta>,
     /// The rate limiter for errors that repeat.
     pub repeated_errors: ErrorLimiter,
 }
@@ -262,11 +264,11 @@ impl Raft {
 
             snapshot,
             incoming_snapshot: None,
-            discarded_snapshot: None,
 
             trust,
             saved_commit: SavedCommit::Unknown,
             diverged_at: None,
+            conflicting_snapshot: None,
             append_burst: BurstDetector::new(BURST_APPENDS, COMMIT_DELAY),
         };
 

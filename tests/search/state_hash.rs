@@ -137,7 +137,7 @@ const FIELDS: [Fields; 8] = [
     Fields {
         type_name: "Raft",
         hashed: "current_term voted_for log commit_index links state trust",
-        ignored: "config now leader_commit last_applied reporting snapshot incoming_snapshot discarded_snapshot \
+        ignored: "config now leader_commit last_applied reporting snapshot incoming_snapshot conflicting_snapshot \
                   saved_commit diverged_at last_contact append_burst window ready",
     },
     // Pending requests affect only the replies to clients.

@@ -89,6 +89,7 @@ impl Raft {
     /// Forgets the divergence. A new leader calls this too, because it has no other leader to differ from.
     pub(in crate::raft) fn clear_divergence(&mut self) {
         self.diverged_at = None;
+        self.conflicting_snapshot = None;
     }
 
     /// Rejects a request whose `prev` is inside this node's snapshot, and asks the leader to continue after the

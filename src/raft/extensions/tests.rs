@@ -61,6 +61,7 @@ fn append_entries(prev: EntryId, entries: Vec<Entry>) -> Body {
 struct Output {
     sent_to_peer: Vec<Body>,
     errors: Vec<String>,
+    stores_chunk: bool,
 }
 
 fn step(raft: &mut Raft, input: Input) -> Output {
@@ -70,6 +71,7 @@ fn step(raft: &mut Raft, input: Input) -> Output {
     for effect in unsynced.after_sync() {
         match effect {
             Effect::Send(to, message) => messages.push((to, message)),
+            Effect::StoreChunk(_) => output.stores_chunk = true,
             Effect::Log(event) => {
                 if let EventKind::Error { text } = event.fact {
                     output.errors.push(text);
@@ -113,6 +115,66 @@ fn follower_refuses_an_entry_that_contradicts_a_committed_one() {
         assert_eq!(output.sent_to_peer, [Body::Refused { disk: DiskId(2) }]);
         assert!(output.errors[0].contains(description), "{:?}", output.errors);
     }
+}
+
+const LEADER_SNAPSHOT: SnapshotMeta = SnapshotMeta { last: EntryId { index: 5, term: 2 }, sum: 7, bytes: 3, crc: 7 };
+
+/// Returns the only chunk of `LEADER_SNAPSHOT`.
+fn snapshot_chunk() -> Input {
+    from_peer(2, Body::InstallSnapshot { meta: LEADER_SNAPSHOT, offset: 0, data: "語".into() })
+}
+
+fn snapshot_stored(has_committed_entries: bool) -> Input {
+    Input::SnapshotStored { meta: LEADER_SNAPSHOT, identity: Identity::default(), goes_on: has_committed_entries }
+}
+
+/// Starts a node that has committed 2@1, and has refused a leader that has 2@2.
+fn start_diverged() -> Raft {
+    let mut raft = start_with_two_entries();
+    raft.restore_committed(EntryId::new(2, 1), raft.log().checksum(2));
+
+    let output = step(&mut raft, from_peer(2, append_entries(EntryId::new(2, 2), Vec::new())));
+    assert!(output.errors[0].contains("has a conflicting log"), "{:?}", output.errors);
+    raft
+}
+
+#[test]
+fn diverged_node_requests_a_corrupt_snapshot_again() {
+    let mut raft = start_diverged();
+    let start_again = Body::SnapshotTaken { last: LEADER_SNAPSHOT.last, crc: LEADER_SNAPSHOT.crc, through: 0 };
+
+    // Only the first failure is reported.
+    for error_count in [1, 0] {
+        assert!(step(&mut raft, snapshot_chunk()).stores_chunk, "the snapshot is refused unseen");
+
+        let output = step(&mut raft, Input::SnapshotBroken { meta: LEADER_SNAPSHOT, why: "bad checksum".into() });
+        assert_eq!((output.sent_to_peer, output.errors.len()), (vec![start_again.clone()], error_count));
+    }
+
+    assert!(step(&mut raft, snapshot_chunk()).stores_chunk);
+    let output = step(&mut raft, snapshot_stored(true));
+    assert_eq!(output.sent_to_peer, [Body::Matched { index: 5, round: 0 }]);
+}
+
+#[test]
+fn node_does_not_receive_a_conflicting_snapshot_again() {
+    let mut raft = start_with_two_entries();
+    let refusal = [Body::Refused { disk: DiskId(2) }];
+
+    assert!(step(&mut raft, snapshot_chunk()).stores_chunk);
+    let output = step(&mut raft, snapshot_stored(false));
+    assert_eq!(output.sent_to_peer, refusal);
+    assert!(output.errors[0].contains("its snapshot through 5@2 lacks entries"), "{:?}", output.errors);
+
+    let output = step(&mut raft, snapshot_chunk());
+    assert_eq!(output.sent_to_peer, refusal);
+    assert!(!output.stores_chunk && output.errors.is_empty(), "{:?}", output.errors);
+
+    // A leader forgets the divergence, and with it the snapshot.
+    step(&mut raft, Input::ElectionTimeout);
+    step(&mut raft, from_peer(3, Body::RequestVoteReply { granted: true }));
+    let chunk = Body::InstallSnapshot { meta: LEADER_SNAPSHOT, offset: 0, data: "語".into() };
+    assert!(step(&mut raft, from_peer(4, chunk)).stores_chunk);
 }
 
 #[test]
