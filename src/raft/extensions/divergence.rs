@@ -169,16 +169,16 @@ impl Raft {
     /// `index`.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
         if index <= self.known_committed() {
-            self.refuse_diverged_entry(leader, EntryId { index, term: NO_ENTRY_TERM });
+            let local = self.log.id(index).unwrap_or(self.log.base());
+            let description = format!("{local} is committed here, but the leader's log ends earlier");
+            self.refuse_leader_log(leader, EntryId { index, term: NO_ENTRY_TERM }, &description);
         }
     }
 
     /// Refuses the leader's log, and describes how it differs at `leader_entry`.
     pub(in crate::raft) fn refuse_diverged_entry(&mut self, leader: NodeId, leader_entry: EntryId) {
         let local = self.log.id(leader_entry.index).unwrap_or(self.log.base());
-        let description = if leader_entry.term == NO_ENTRY_TERM {
-            format!("{local} is committed here, but the leader's log ends earlier")
-        } else if local == leader_entry {
+        let description = if local == leader_entry {
             format!("both have {local}, but with different strings at or before it")
         } else {
             format!("{local} is committed here, but the leader has {leader_entry}")

@@ -117,6 +117,22 @@ fn follower_refuses_an_entry_that_contradicts_a_committed_one() {
     }
 }
 
+/// Index 0 has term 0, which at any other index means that the leader has no entry there.
+#[test]
+fn wrong_checksum_at_index_0_is_not_reported_as_a_short_log() {
+    let mut raft = start_with_two_entries();
+
+    let errors = step(&mut raft, from_peer(1, with_checksum(heartbeat(EntryId::ZERO, 0), 7))).errors;
+
+    assert!(errors[0].contains("both have 0@0, but with different strings"), "{errors:?}");
+}
+
+fn with_checksum(mut request: Body, checksum: u32) -> Body {
+    let Body::AppendEntries { sum, .. } = &mut request else { panic!("{request:?}") };
+    *sum = Some(checksum);
+    request
+}
+
 const LEADER_SNAPSHOT: SnapshotMeta = SnapshotMeta { last: EntryId { index: 5, term: 2 }, sum: 7, bytes: 3, crc: 7 };
 
 /// Returns the only chunk of `LEADER_SNAPSHOT`.
