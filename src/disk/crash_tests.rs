@@ -214,7 +214,9 @@ fn recovers_from_any_torn_write_during_install() {
             let crashed_files = with_file(&received, "wal.3", state);
             assert_eq!(assert_recovers(&crashed_files, &old, base, &crash_point), [3], "{crash_point}");
             if i % 97 == 0 || *state == new_wal {
-                assert_opens(&crashed_files, &old, base, &crash_point);
+                let notes = assert_opens(&crashed_files, &old, base, &crash_point);
+                let blames_snapshot = notes.iter().any(|note| note.ends_with("(its snapshot is missing)"));
+                assert_eq!(blames_snapshot, *state == new_wal, "{crash_point}: {notes:?}");
             }
         }
     }

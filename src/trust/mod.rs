@@ -626,6 +626,50 @@ mod tests {
         assert!(on_real_node.ends_with(TWO_CLUSTERS_HELP), "{on_real_node}");
     }
 
+    /// Returns a hello of node_2 with a disk that is not the registered one.
+    fn other_disk(cluster: Option<ClusterId>, since: EntryId) -> Hello {
+        Hello { disk: Disk { id: DiskId(22), since }, ..hello(2, cluster, since) }
+    }
+
+    #[test]
+    fn only_a_member_of_the_cluster_can_claim_a_readmission() {
+        for (cluster, is_trusted) in [(CLUSTER, true), (None, false)] {
+            let mut trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2]));
+            let result = trust.check_sender(&other_disk(cluster, EntryId::new(5, 1)), None, &DiskEntries::new());
+            assert_eq!(matches!(result, SenderTrust::Trusted), is_trusted, "{result:?}");
+        }
+    }
+
+    #[test]
+    fn a_readmitted_peer_counts_towards_the_majority_before_its_next_hello() {
+        let (mut trust, log) = (trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2])), DiskEntries::new());
+        trust.check_sender(&other_disk(None, EntryId::ZERO), None, &log);
+        assert!(!trust.has_trusted_majority());
+
+        let mut readmitted = trust.identity().clone();
+        readmitted.disks.insert(NodeId(2), other_disk(CLUSTER, EntryId::new(2, 1)).disk);
+        trust.update_identity(readmitted, &log);
+        assert!(trust.has_trusted_majority());
+    }
+
+    #[test]
+    fn a_refusal_ends_when_its_sender_has_another_disk() {
+        let (mut trust, log) = (trust_of_node_1(Identity::default()), DiskEntries::new());
+        trust.check_sender(&hello(2, None, EntryId::ZERO), None, &log);
+        trust.on_refusal(NodeId(2), DiskId(99), &log);
+        assert!(trust.may_vote_in(1, &log).is_err());
+
+        trust.check_sender(&other_disk(None, EntryId::ZERO), None, &log);
+        assert_eq!(trust.may_vote_in(1, &log), Ok(()));
+    }
+
+    #[test]
+    fn a_refusal_is_not_logged_if_the_own_log_says_the_same() {
+        let local = other_disk(None, EntryId::ZERO);
+        let mut trust = Trust::new(local, identity(CLUSTER, [EntryId::ZERO; 2]), &Paper);
+        assert_eq!(trust.on_refusal(NodeId(1), DiskId(2), &DiskEntries::new()), None);
+    }
+
     #[test]
     fn a_readmitted_vote_counts_only_in_later_terms() {
         let trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO, EntryId::new(9, 2)]));

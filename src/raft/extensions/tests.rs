@@ -193,6 +193,66 @@ fn node_does_not_receive_a_conflicting_snapshot_again() {
     assert!(step(&mut raft, from_peer(4, chunk)).stores_chunk);
 }
 
+fn chunk_of(meta: SnapshotMeta, data: &str) -> Input {
+    from_peer(2, Body::InstallSnapshot { meta, offset: 0, data: data.into() })
+}
+
+#[test]
+fn empty_chunk_is_answered_but_not_stored() {
+    let mut raft = start_with_two_entries();
+    let meta = SnapshotMeta { bytes: 6, ..LEADER_SNAPSHOT };
+    let stored = |through| [Body::SnapshotTaken { last: meta.last, crc: meta.crc, through }];
+    step(&mut raft, chunk_of(meta, "語"));
+    step(&mut raft, Input::ChunkStored { meta, through: 3 });
+
+    // It does not start the transfer of another snapshot either.
+    assert_eq!(step(&mut raft, chunk_of(LEADER_SNAPSHOT, "")).sent_to_peer, stored(0));
+
+    let output = step(&mut raft, from_peer(2, Body::InstallSnapshot { meta, offset: 3, data: "".into() }));
+    assert_eq!(output.sent_to_peer, stored(3));
+    assert!(!output.stores_chunk);
+}
+
+#[test]
+fn second_chunk_of_a_step_does_not_replace_the_first() {
+    let mut raft = start_with_two_entries();
+    let other = SnapshotMeta { crc: 8, ..LEADER_SNAPSHOT };
+
+    let (_, unsynced) = raft.step(Duration::ZERO, vec![snapshot_chunk(), chunk_of(other, "語")]).split_at_sync();
+
+    let stored = unsynced.after_sync().find(|effect| matches!(effect, Effect::StoreChunk(_)));
+    assert!(matches!(stored, Some(Effect::StoreChunk(chunk)) if chunk.meta == LEADER_SNAPSHOT));
+}
+
+#[test]
+fn snapshot_of_committed_entries_is_acknowledged_only_with_their_checksum() {
+    let checksum = start_with_two_entries().log().checksum(2);
+    let matched = Body::Matched { index: 2, round: 0 };
+
+    for (sum, reply) in [(checksum, matched), (checksum + 1, Body::Refused { disk: DiskId(2) })] {
+        let mut raft = start_with_two_entries();
+        raft.restore_committed(EntryId::new(2, 1), checksum);
+
+        let meta = SnapshotMeta { last: EntryId::new(2, 1), sum, ..LEADER_SNAPSHOT };
+        assert_eq!(step(&mut raft, chunk_of(meta, "語")).sent_to_peer, [reply]);
+    }
+}
+
+#[test]
+fn entries_after_a_snapshot_are_kept_only_if_its_checksum_matches() {
+    let checksum = start_with_two_entries().log().checksum(1);
+
+    for (sum, last_index) in [(checksum, 2), (checksum + 1, 1)] {
+        let mut raft = start_with_two_entries();
+        let meta = SnapshotMeta { last: EntryId::new(1, 1), sum, ..LEADER_SNAPSHOT };
+
+        step(&mut raft, chunk_of(meta, "語"));
+        step(&mut raft, Input::SnapshotStored { meta, identity: Identity::default(), goes_on: true });
+
+        assert_eq!((raft.log().base().index, raft.log().last().index), (1, last_index));
+    }
+}
+
 #[test]
 fn node_waits_only_for_an_entry_with_a_plausible_term() {
     let highest_plausible = EntryId::new(3, 1 + MAX_TERM_LAG);
@@ -329,4 +389,18 @@ fn acknowledgement_from_before_the_announced_readmission_is_dropped() {
 
         assert_eq!(raft.commit_index(), commit_index, "readmitted in term {readmit_term}");
     }
+}
+
+#[test]
+fn refusal_of_a_follower_stops_reads_only_while_there_is_no_leader() {
+    let mut raft = start_with_two_entries();
+    raft.restore_committed(EntryId::new(2, 1), raft.log().checksum(2));
+    let node_3 = Hello { node: NodeId(3), ..peer_hello(None, EntryId::ZERO) };
+    let refusal = Message { term: 1, body: Body::Refused { disk: DiskId(99) } };
+
+    step(&mut raft, Input::Message { from: node_3, message: refusal });
+    assert_eq!(raft.local_read_error().as_deref(), Some("the cluster does not trust its disk"));
+
+    step(&mut raft, from_peer(2, heartbeat(EntryId::ZERO, 0)));
+    assert_eq!(raft.local_read_error(), None);
 }
