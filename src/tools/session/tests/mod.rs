@@ -1,6 +1,8 @@
 //! Unit tests for each rule of [`Route`], which selects the node for a client's request and decides when to resend.
 //! `tests/simulation/slow.rs` tests the rules against whole clusters.
 
+mod changes;
+
 use std::time::Duration;
 
 use super::endpoints::{Probe, Probed, Target};
@@ -299,4 +301,97 @@ fn a_slow_disk_is_blamed_unless_a_majority_is_down() {
         client.run_until_sent();
         assert_eq!(client.route.slow_disk(), expected);
     }
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn connected_to_leader() -> Client {
+    let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
+    client.run_until_sent();
+    client
+}
+
+#[test]
+fn silence_counts_from_the_connection_the_request_the_last_data_or_a_suspension() {
+    let mut client = Client::for_write([Node::Frozen, Node::Frozen, node(3, 3, 2)]);
+    client.run_until_sent();
+    assert!(client.route.is_answering(client.now + SECOND - TICK));
+
+    for restart in [Route::begin, Route::on_data, Route::tick] {
+        client.now += 5 * SECOND;
+        assert!(!client.route.is_answering(client.now));
+        restart(&mut client.route, client.now);
+        assert!(client.route.is_answering(client.now));
+    }
+}
+
+#[test]
+fn each_search_waits_for_slow_probes() {
+    let mut client = connected_to_leader();
+    client.nodes = vec![Node::Frozen, Node::Frozen, node(3, 3, 2)];
+    assert_eq!(client.run_until_sent(), sent_to("a:3", 500 + 300), "after a probe has found a newer leader");
+
+    client.now += 5 * SECOND;
+    client.route.disconnect(client.now, NoAnswerKind::Closed.into());
+    assert_eq!(client.run_until_sent(), sent_to("a:3", 300), "after a disconnect");
+
+    client.route.prefer_freshest();
+    client.now += 5 * SECOND;
+    client.route.begin(client.now);
+    assert_eq!(client.run_until_sent(), sent_to("a:3", 1000), "for the freshest node");
+}
+
+#[test]
+fn a_probe_does_not_close_a_link_that_has_just_received_data() {
+    let mut client = connected_to_leader();
+    client.now += SECOND;
+    client.nodes[0] = node(1, 2, 2);
+    let Step::Probe(probe) = client.route.next(client.now, &mut client.operation) else { panic!("no probe is due") };
+
+    client.route.on_data(client.now);
+    client.probe(probe);
+
+    assert_eq!(client.route.address(), Some("a:1"));
+}
+
+#[test]
+fn the_time_within_a_reply_does_not_count_towards_the_timeout() {
+    let mut client = connected_to_leader();
+    client.route.on_data(SECOND);
+    client.route.on_data(11 * SECOND);
+    assert_eq!(client.route.waited(11 * SECOND), SECOND);
+}
+
+fn is_busy_leader(client: &Client) -> bool {
+    client.route.is_busy_leader(&client.route.endpoints().all[0])
+}
+
+#[test]
+fn a_leader_is_busy_until_it_goes_silent_or_has_another_problem() {
+    let endings: [fn(&mut Client); 3] = [
+        |client| client.route.tick(client.now + SECOND),
+        |client| client.route.disconnect(client.now, NoAnswerKind::Closed.into()),
+        |client| client.route.begin(client.now),
+    ];
+    for end in endings {
+        let mut client = connected_to_leader();
+        assert_eq!(client.receive("error busy zu viel"), Ok(()));
+        assert!(is_busy_leader(&client));
+
+        client.run_until_sent();
+        assert!(is_busy_leader(&client), "also during the next attempt");
+        end(&mut client);
+        assert!(!is_busy_leader(&client));
+    }
+}
+
+#[test]
+fn a_busy_node_is_no_busy_leader_if_any_node_may_serve_the_request() {
+    let mut client = Client::new("a:1", Target::Anybody, read(true), [node(1, 1, 1)]);
+    client.run_until_sent();
+
+    assert_eq!(client.receive("error busy zu viel"), Ok(()));
+
+    assert!(!is_busy_leader(&client));
+    assert_eq!(client.route.endpoints().all[0].problem.as_deref(), Some("is busy: zu viel"));
 }
