@@ -13,7 +13,7 @@ use crate::node::clock::Clock;
 use crate::node::event_log::EventLog;
 use crate::node::inbox::Incoming;
 use crate::node::peers::faults::LinkFaults;
-use crate::node::peers::link::{Link, Outbound};
+use crate::node::peers::link::{Link, MIN_CONNECTION_AGE, Outbound, OutboxItem};
 use crate::node::queue::Queue;
 use crate::node::shared::Shared;
 use crate::raft::ready::Input;
@@ -107,6 +107,26 @@ fn the_same_error_from_another_port_counts_as_a_repeat() {
         assert!(!keys.contains(&key), "different errors have the key {key:?}");
         keys.push(key);
     }
+}
+
+#[test]
+fn old_connection_to_another_disk_is_replaced_instead_of_blocking_the_peer() {
+    let node = node_with_peer();
+    let link = &node.links[&NodeId(2)];
+    let (_, stream) = socket_pair();
+    let address = stream.peer_addr().unwrap();
+    // With this newer inbound connection, only the handshake can wake the sender.
+    link.peer_connected(2, &stream);
+    link.outbox.discard(|_| true);
+    let since = Instant::now() - 2 * MIN_CONNECTION_AGE;
+    link.set_outbound(Some(Outbound { stream, hello: decode_hello(FIRST_HELLO).unwrap(), address, since }));
+
+    let reports = serve(&node, 1, address, &format!("{OTHER_DISK}\n"));
+
+    assert!(reports.is_empty(), "the hello was refused");
+    let mut items = Vec::new();
+    link.outbox.take_all(&mut items, Some(Instant::now()));
+    assert!(matches!(items[..], [OutboxItem::PeerSaidHello]));
 }
 
 const FIRST_HELLO: &str = "hello node_2 of 2 disk=00000000000000a2";

@@ -7,9 +7,13 @@
 pub mod delayed;
 mod duplicates;
 pub mod faults;
+#[cfg(test)]
+mod faults_tests;
 mod forwarder;
 mod handshake;
 pub mod link;
+#[cfg(test)]
+mod reconnect_tests;
 mod send_loop;
 pub mod sender;
 #[cfg(test)]

@@ -10,7 +10,7 @@ use super::faults::LinkFaults;
 use super::link::{Link, MIN_CONNECTION_AGE, OutboxItem, hello_line};
 use super::sender::Sender;
 use crate::node::gate::PauseGate;
-use crate::node::inbox::Incoming;
+use crate::node::inbox::{Inbox, Incoming};
 use crate::node::limits::BACK_OFF_RANGE;
 use crate::node::queue::Queue;
 use crate::types::message::{Body, Message};
@@ -22,9 +22,9 @@ use crate::wire::socket;
 /// The time limit for any wait.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// A reply timeout that never expires during a test.
-const NO_REPLY_TIMEOUT: Duration = Duration::from_secs(3600);
+pub const NO_REPLY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-type Connection = LineReader<TcpStream>;
+pub type Connection = LineReader<TcpStream>;
 
 /// Returns the hello of `node`, whose disk ID is the same number.
 pub fn hello(node: u64) -> Hello {
@@ -32,7 +32,7 @@ pub fn hello(node: u64) -> Hello {
 }
 
 #[track_caller]
-fn wait_for<T>(description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+pub fn wait_for<T>(description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         match attempt() {
@@ -44,14 +44,16 @@ fn wait_for<T>(description: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
 }
 
 /// Imitates node_2. `link` is node_1's link to it.
-struct MockPeer {
-    listener: TcpListener,
-    link: Arc<Link>,
+pub struct MockPeer {
+    pub listener: TcpListener,
+    pub link: Arc<Link>,
+    /// What the sender thread tells the raft loop.
+    pub inbox: Inbox,
 }
 
 impl MockPeer {
     /// Listens, and starts node_1's sender thread.
-    fn start(reply_timeout: Duration) -> MockPeer {
+    pub fn start(reply_timeout: Duration) -> MockPeer {
         let peer = MockPeer::listen();
         peer.start_sender(reply_timeout);
         peer
@@ -61,18 +63,24 @@ impl MockPeer {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let link = Arc::new(Link::new(NodeId(2), &listener.local_addr().unwrap().to_string(), hello(1)));
-        MockPeer { listener, link }
+        let inbox = Arc::new(Queue::new(usize::MAX, usize::MAX, Incoming::weight));
+        MockPeer { listener, link, inbox }
     }
 
     fn start_sender(&self, reply_timeout: Duration) {
-        let inbox = Arc::new(Queue::new(usize::MAX, usize::MAX, Incoming::weight));
-        Sender::new(self.link.clone(), reply_timeout, inbox, PauseGate::default()).start().unwrap();
+        Sender::new(self.link.clone(), reply_timeout, self.inbox.clone(), PauseGate::default()).start().unwrap();
     }
 
     /// Accepts the next connection, and reads its hello.
     #[track_caller]
-    fn accept(&self) -> Connection {
-        let (stream, _) = wait_for("a connection", || self.listener.accept().ok());
+    pub fn accept(&self) -> Connection {
+        self.accept_with(|| {})
+    }
+
+    /// Like `accept`, and calls `hurry` while it waits.
+    #[track_caller]
+    pub fn accept_with(&self, hurry: impl Fn()) -> Connection {
+        let (stream, _) = wait_for("a connection", || self.listener.accept().inspect_err(|_| hurry()).ok());
         stream.set_nonblocking(false).unwrap();
         socket::set_read_timeout(&stream, Some(TIMEOUT));
         let mut connection = LineReader::new(stream);
@@ -81,13 +89,22 @@ impl MockPeer {
     }
 
     /// Completes the handshake. Then waits until the sender is idle, so that `Link::send` writes directly.
-    fn answer(&self, mut connection: Connection) -> Connection {
+    pub fn answer(&self, mut connection: Connection) -> Connection {
         connection.stream().write_all(hello_line(&hello(2)).as_bytes()).unwrap();
-        wait_for("an idle sender", || self.link.outbox.is_idle().then_some(()));
+        self.wait_until_idle();
         connection
     }
 
-    fn receive(&self, connection: &mut Connection) -> Message {
+    /// Tells the sender that the peer has opened a connection to node_1.
+    pub fn connect_back(&self) {
+        self.link.outbox.force_push(OutboxItem::PeerSaidHello);
+    }
+
+    pub fn wait_until_idle(&self) {
+        wait_for("an idle sender", || self.link.outbox.is_idle().then_some(()));
+    }
+
+    pub fn receive(&self, connection: &mut Connection) -> Message {
         // The sender disconnects a peer that is both slow and silent.
         self.link.record_received();
         let Ok(Line::Complete(line)) = connection.read() else { panic!("a message is missing, or is not UTF-8") };
@@ -102,13 +119,13 @@ impl Drop for MockPeer {
     }
 }
 
-fn append_entries(term: u64, text: &str) -> Message {
+pub fn append_entries(term: u64, text: &str) -> Message {
     let entries = vec![Entry { id: EntryId::new(1, 1), command: Command::Append { session: None, text: text.into() } }];
     let body = Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat: false, round: 0, entries, sum: None };
     Message { term, body }
 }
 
-fn vote(term: u64) -> Message {
+pub fn vote(term: u64) -> Message {
     Message { term, body: Body::RequestVoteReply { granted: true } }
 }
 
@@ -212,7 +229,7 @@ fn vote_is_dropped_only_if_a_newer_readmission_overtakes_it() {
 
         peer.link.set_faults(faults);
         change_hello_between_votes(&peer.link, new_hello);
-        wait_for("an idle sender", || peer.link.outbox.is_idle().then_some(()));
+        peer.wait_until_idle();
         peer.link.set_faults(LinkFaults::default());
 
         assert_eq!(read_through_second_vote(&mut connection, new_hello), expected);
@@ -234,7 +251,7 @@ fn reconnects_if_the_peer_has_reconnected() {
     let _dead_connection = peer.answer(peer.accept());
     // The connection must be older than the limit, also according to a coarse clock.
     thread::sleep(MIN_CONNECTION_AGE + Duration::from_millis(100));
-    peer.link.outbox.force_push(OutboxItem::PeerSaidHello);
+    peer.connect_back();
     peer.accept();
 }
 
@@ -244,7 +261,7 @@ fn reconnect_delay_grows_to_its_maximum_and_no_further() {
     // Fail many handshakes. Each `PeerSaidHello` skips the delay that follows.
     for _ in 0..20 {
         let _closed_on_drop = peer.accept();
-        peer.link.outbox.force_push(OutboxItem::PeerSaidHello);
+        peer.connect_back();
     }
     // A busy machine makes single delays longer, so one within the range is enough.
     let (mut connection, mut delays) = (peer.accept(), Vec::new());

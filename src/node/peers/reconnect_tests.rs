@@ -1,0 +1,149 @@
+//! What the sender thread concludes from the end of a connection to a mock peer, and when it connects again.
+
+use std::io::Write;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::faults::LinkFaults;
+use super::link::MIN_CONNECTION_AGE;
+use super::tests::{Connection, MockPeer, NO_REPLY_TIMEOUT, append_entries, vote, wait_for};
+use crate::event::PeerState;
+use crate::node::inbox::Incoming;
+use crate::node::limits::{BACK_OFF_RANGE, OLD_VERSION_BACK_OFF};
+use crate::raft::ready::Input;
+use crate::types::message::Body;
+
+fn send_error(connection: &mut Connection, code: &str) {
+    connection.stream().write_all(format!("error {code} so it is\n").as_bytes()).unwrap();
+}
+
+/// Accepts the next connection, and ends the back-off before it.
+fn accept_soon(peer: &MockPeer) -> Connection {
+    peer.accept_with(|| peer.link.set_faults(LinkFaults::default()))
+}
+
+/// Removes and returns what the sender has told the raft loop so far.
+fn take_reports(peer: &MockPeer) -> Vec<Incoming> {
+    let mut reports = Vec::new();
+    peer.inbox.take_all(&mut reports, Some(Instant::now()));
+    reports
+}
+
+fn count_version_errors(peer: &MockPeer) -> usize {
+    let is_version_error =
+        |report: &&_| matches!(report, Incoming::Error { text, .. } if text.contains("older version"));
+    take_reports(peer).iter().filter(is_version_error).count()
+}
+
+/// Sends an AppendEntries with a checksum, and returns whether it arrives with one.
+fn gets_checksum(peer: &MockPeer, connection: &mut Connection) -> bool {
+    let mut message = append_entries(1, "é");
+    let Body::AppendEntries { sum, .. } = &mut message.body else { unreachable!() };
+    *sum = Some(7);
+
+    peer.link.send(message.clone(), None);
+    peer.receive(connection) == message
+}
+
+#[test]
+fn checksums_are_omitted_only_on_the_connection_after_a_bad_request() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+
+    for (has_checksum, is_understood) in [(true, false), (false, false), (false, true), (true, true)] {
+        let mut connection = peer.answer(accept_soon(&peer));
+        assert_eq!(gets_checksum(&peer, &mut connection), has_checksum);
+        if !is_understood {
+            send_error(&mut connection, "bad-request");
+        }
+    }
+
+    assert_eq!(count_version_errors(&peer), 1);
+}
+
+#[test]
+fn only_the_latest_handshake_decides_whether_the_peer_rejects_this_node() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+    let mut connection = peer.accept();
+
+    for (code, is_rejected) in [("other-identity", true), ("bad-request", false), ("other-identity", true)] {
+        send_error(&mut connection, code);
+        connection = accept_soon(&peer);
+        assert_eq!(peer.link.rejects_this_node.load(Relaxed), is_rejected, "after {code}");
+    }
+
+    let _connection = peer.answer(connection);
+    assert!(!peer.link.rejects_this_node.load(Relaxed));
+    assert_eq!(count_version_errors(&peer), 1);
+}
+
+#[test]
+fn older_peer_gets_a_long_back_off_that_its_hello_does_not_end() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+    let mut failed_at = Instant::now();
+    for _ in 0..12 {
+        let mut connection = peer.answer(accept_soon(&peer));
+        take_reports(&peer);
+        failed_at = Instant::now();
+        send_error(&mut connection, "bad-request");
+    }
+    let is_loss = |report: &Incoming| matches!(report, Incoming::Input(Input::Peer { state: PeerState::Lost, .. }));
+    wait_for("the end of the connection", || take_reports(&peer).iter().any(is_loss).then_some(()));
+
+    peer.connect_back();
+    let (_, usual_max_delay) = BACK_OFF_RANGE;
+    thread::sleep(usual_max_delay + Duration::from_millis(200));
+
+    let has_connected = peer.listener.accept().is_ok();
+    assert!(!has_connected || failed_at.elapsed() >= OLD_VERSION_BACK_OFF / 2);
+}
+
+#[test]
+fn connections_that_close_quickly_lengthen_the_back_off() {
+    // On a busy machine, a connection may last long enough to reset the back-off. Then try again.
+    let delay = wait_for("six short connections in a row", || {
+        let started_at = Instant::now();
+        let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+        let mut closed_at = started_at;
+        for _ in 0..6 {
+            let _closed_on_drop = peer.answer(accept_soon(&peer));
+            closed_at = Instant::now();
+        }
+
+        peer.accept();
+        (started_at.elapsed() < MIN_CONNECTION_AGE).then(|| closed_at.elapsed())
+    });
+
+    let (_, max_delay) = BACK_OFF_RANGE;
+    assert!(delay >= max_delay / 2, "{delay:?}");
+}
+
+#[test]
+fn new_connection_is_kept_if_the_peer_connects_back() {
+    // On a busy machine, the connection may be old before the sender learns of the peer's. Then try again.
+    let (peer, mut connection) = wait_for("a quick attempt", || {
+        let started_at = Instant::now();
+        let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+        let connection = peer.answer(peer.accept());
+        peer.connect_back();
+        wait_for("the sender", || {
+            (peer.link.outbox.is_idle() || started_at.elapsed() > MIN_CONNECTION_AGE).then_some(())
+        });
+        (started_at.elapsed() < MIN_CONNECTION_AGE).then_some((peer, connection))
+    });
+
+    peer.link.send(vote(1), None);
+    assert_eq!(peer.receive(&mut connection), vote(1));
+}
+
+#[test]
+fn entries_that_have_waited_for_a_connection_are_dropped() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+    let connection = peer.accept();
+    peer.link.send(append_entries(1, "é"), None);
+    peer.link.send(vote(2), None);
+
+    let mut connection = peer.answer(connection);
+
+    assert_eq!(peer.receive(&mut connection), vote(2));
+}
