@@ -250,8 +250,8 @@ impl Raft {
         let Some(progress) = self.state.progress(follower) else { return };
         progress.record_reply(self.now, round);
 
-        // Extension (`divergence.rs`): a hint after `prev` means that the follower's snapshot has replaced `prev`. The
-        // hint is then the first index after that snapshot.
+        // Extension (`compacted_entries.rs`): a hint after `prev` means that the follower's snapshot has replaced
+        // `prev`. The hint is then the first index after that snapshot.
         if hint.index() > prev.index {
             let snapshot_index = hint.index() - 1;
             self.probe_after_follower_snapshot(follower, prev.index, snapshot_index);

@@ -11,12 +11,10 @@
 
 use std::sync::Arc;
 
-use super::ready::AppendEntries;
 use super::state::{IncomingSnapshot, Raft, State};
 use crate::event::EventKind;
 use crate::types::message::{Body, SendChunk, StoreChunk};
-use crate::types::sum::chain_entry;
-use crate::types::{Entry, EntryId, Identity, NodeId, SnapshotMeta};
+use crate::types::{EntryId, Identity, NodeId, SnapshotMeta};
 
 /// A reply to an AppendEntries repeats the request's *round*, a counter of the leader (`reads.rs`). An InstallSnapshot
 /// has no round, so such a reply to it carries this value.
@@ -41,33 +39,6 @@ impl Raft {
         }
     }
 
-    /// Removes the entries that the local snapshot covers from an AppendEntries, and advances its `prev` and checksum.
-    /// For example, if the base is 5, a request with the entries 4 to 7 becomes one with 6 and 7.
-    pub(super) fn skip_compacted_entries(&self, request: &mut AppendEntries) {
-        let base = self.log.base();
-        if request.prev.index >= base.index {
-            return;
-        }
-
-        let entries_up_to_base = (base.index - request.prev.index) as usize;
-        let skipped_count = entries_up_to_base.min(request.entries.len());
-        let skipped: Vec<Entry> = request.entries.drain(..skipped_count).collect();
-
-        match skipped.last() {
-            Some(last) if last.id.index == base.index => {
-                request.prev = last.id;
-                // `chain_entry` extends the log's running checksum by one entry.
-                request.checksum = request.checksum.map(|checksum| skipped.iter().fold(checksum, chain_entry));
-            }
-            // The request ends before the base, so nothing is left to append or to compare. It is an empty heartbeat
-            // at index 0, or has no checksum: `check_for_divergence` has rejected any other.
-            _ => {
-                request.prev = base;
-                request.checksum = None;
-            }
-        }
-    }
-
     /// Figure 13, receiver implementation, steps 2 to 4. `check_term` in `election.rs` has done step 1.
     pub(super) fn on_install_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta, offset: u64, data: Arc<str>) {
         if meta.last.index <= self.known_committed() {
@@ -77,7 +48,7 @@ impl Raft {
 
         // Extension (`divergence.rs`): do not receive a snapshot again that is known to conflict with this node's log.
         if self.conflicting_snapshot == Some(meta) {
-            self.refuse_without_report(leader, meta.last);
+            self.refuse_snapshot(leader, meta);
             return;
         }
 
@@ -135,7 +106,7 @@ impl Raft {
         } else if self.log.has_with_checksum(meta.last, meta.sum) {
             self.send_matched(leader, meta.last.index, NO_ROUND);
         } else {
-            self.refuse_diverged_entry(leader, meta.last);
+            self.refuse_entry(leader, meta.last);
         }
     }
 
@@ -205,9 +176,7 @@ impl Raft {
 
         // Extension (`divergence.rs`).
         if !extends_state && self.config.rules.compares_contents() {
-            self.conflicting_snapshot = Some(meta);
-            let description = format!("its snapshot through {} lacks entries that are committed here", meta.last);
-            self.refuse_leader_log(leader, meta.last, &description);
+            self.refuse_snapshot(leader, meta);
             return;
         }
 

@@ -137,6 +137,11 @@ pub enum Kind {
 }
 
 impl Body {
+    /// Returns the second form of [`Body::Refused`], which tells a leader that its log conflicts with the sender's.
+    pub(crate) fn conflicting_log(leader_disk: DiskId) -> Body {
+        Body::Refused { disk: leader_disk }
+    }
+
     pub fn kind(&self) -> Kind {
         use Body::*;
         match *self {

@@ -5,190 +5,134 @@
 //! lacks entries which the newest copy has committed. They can also reuse a term, so that two logs have different
 //! entries with the same index and term.
 //!
-//! A follower therefore compares contents before it acknowledges entries. Each AppendEntries carries the checksum
-//! (`sum`) of the leader's log up to `prev`, the entry at prevLogIndex. If the follower has compacted that part of its
-//! log, it asks the leader to continue at the follower's *base*, the last entry in its snapshot. A follower that
-//! detects a divergence keeps its log, prints one ERROR line, and accepts no entries.
+//! A follower therefore compares contents before it acknowledges entries. Each AppendEntries carries the checksum of
+//! the leader's log up to `prev`, the entry at prevLogIndex. A follower that finds a divergence *refuses* that log: it
+//! keeps its own, prints one ERROR line, and accepts no entries.
+//!
+//! `diverged_at` holds the index of the divergence, until a leader's log matches there or this node becomes the leader.
 
 use crate::raft::ready::AppendEntries;
-use crate::raft::state::{Raft, State};
-use crate::types::message::{Body, Conflict};
+use crate::raft::state::Raft;
+use crate::types::message::Body;
 use crate::types::sum::chain_entry;
-use crate::types::{Entry, EntryId, Index, NodeId, Term};
+use crate::types::{Entry, EntryId, Index, NodeId, SnapshotMeta};
 
-/// The term in an id that means "the leader has no entry at this index". Real entries have a term of at least 1.
-const NO_ENTRY_TERM: Term = 0;
+/// How the log of a leader relates to this one, judging by one AppendEntries.
+enum Comparison {
+    /// This log contains `prev`, and may take the request's entries.
+    Compatible,
+    /// This log lacks `prev`, which is after its committed entries. That is normal in Raft.
+    LacksPrev,
+    /// The logs differ in a way that Raft rules out, at or before this entry of the leader.
+    Diverged(EntryId),
+}
 
+// Comparing the logs.
 impl Raft {
-    /// Compares the leader's log with this one, before Figure 2's steps. Returns the request without the entries that
-    /// the snapshot covers, or `None` if the request must not be processed.
-    ///
-    /// `diverged_at` remembers a divergence until a request shows that the logs match again. A malformed request must
-    /// not count as that proof, so the entries are validated here too (`validation.rs`).
+    /// Runs before the steps of Figure 2's AppendEntries. Returns the request for those steps, or `None` to skip them.
     pub(in crate::raft) fn check_for_divergence(
         &mut self,
         leader: NodeId,
         mut request: AppendEntries,
     ) -> Option<AppendEntries> {
-        // A real node always compares contents. A simulated one may have that turned off.
-        // A request from an older release has no checksum either.
+        // Only tests and puzzles turn `compares_contents` off. Requests from old releases have no checksum either.
         if !self.config.rules.compares_contents() {
             request.checksum = None;
         }
 
-        // The leader reports that its log ends before this node's snapshot does (`probe_after_follower_snapshot`).
-        // Index 0 is exempt: it has term 0 in every log.
-        if request.prev.term == NO_ENTRY_TERM && request.prev.index > 0 {
-            self.on_short_leader_log(leader, request.prev.index);
-            return None;
-        }
+        // Entries in this node's snapshot cannot be compared (`compacted_entries.rs`).
+        let request = self.skip_compacted_entries(leader, request)?;
 
-        // The entries that the snapshot has replaced cannot be compared. A request that ends at index 0 is an empty
-        // heartbeat, which matches any log.
-        let last_index = request.last_index();
-        let ends_inside_snapshot = 0 < last_index && last_index < self.log.base().index;
-        if ends_inside_snapshot && request.checksum.is_some() {
-            self.request_entries_after_snapshot(leader, request.prev, request.round);
-            return None;
+        match self.compare_logs(&request) {
+            Comparison::Compatible => self.accept_request(leader, request),
+            // Step 2 of Figure 2 rejects the request.
+            Comparison::LacksPrev => Some(request),
+            Comparison::Diverged(leader_entry) => {
+                self.refuse_entry(leader, leader_entry);
+                None
+            }
         }
-        self.skip_compacted_entries(&mut request);
+    }
 
-        // Figure 2's consistency check: this log must contain `prev`.
+    fn compare_logs(&self, request: &AppendEntries) -> Comparison {
+        // `keeps_prefix` is Figure 2's consistency check: this log must contain `prev`.
         let prev = request.prev;
-        let prev_matches = self.config.rules.keeps_prefix(prev, self.log.id(prev.index));
-        if !prev_matches && prev.index > self.known_committed() {
-            // An ordinary inconsistency, after the last entry known to be committed. Step 2 of Figure 2's AppendEntries
-            // rejects it.
-            return Some(request);
-        }
-        if !prev_matches {
-            // The leader contradicts a committed entry.
-            self.refuse_diverged_entry(leader, prev);
-            return None;
+        if !self.config.rules.keeps_prefix(prev, self.log.id(prev.index)) {
+            let is_committed = prev.index <= self.known_committed();
+            return if is_committed { Comparison::Diverged(prev) } else { Comparison::LacksPrev };
         }
 
-        if let Some(entry) = self.find_divergence(&request) {
-            self.refuse_diverged_entry(leader, entry);
-            return None;
-        }
-
-        if let Err(error) = self.validate_entries(leader, prev, &request.entries) {
-            self.report_error(error);
-            return None;
-        }
-
-        // If the logs now match at the index where they had diverged, the divergence is over.
-        let covers_divergence = self.diverged_at.is_some_and(|index| index <= last_index);
-        if covers_divergence && request.checksum.is_some() {
-            self.clear_divergence();
-        }
-
-        Some(request)
-    }
-
-    /// Forgets the divergence. A new leader calls this too, because it has no other leader to differ from.
-    pub(in crate::raft) fn clear_divergence(&mut self) {
-        self.diverged_at = None;
-        self.conflicting_snapshot = None;
-    }
-
-    /// Rejects a request whose `prev` is inside this node's snapshot, and asks the leader to continue after the
-    /// snapshot. The checksum is known only for the snapshot's last entry, so earlier entries cannot be compared.
-    pub(in crate::raft) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
-        // `Lacks` holds the next index that the leader should send.
-        let conflict = Conflict::Lacks(self.log.base().index + 1);
-        self.send(leader, Body::Rejected { prev, conflict, round });
-    }
-
-    /// On the leader, handles the reply of `request_entries_after_snapshot`. The follower has compacted the entry at
-    /// `prev_index`, so replication resumes after `snapshot_index`, the last index in its snapshot.
-    ///
-    /// A leader normally has the entry at `snapshot_index`, because it has all committed entries. If it does not, it
-    /// sends a `prev` with `NO_ENTRY_TERM`, and the follower reports a divergence.
-    pub(in crate::raft) fn probe_after_follower_snapshot(
-        &mut self,
-        follower: NodeId,
-        prev_index: Index,
-        snapshot_index: Index,
-    ) {
-        let State::Leader(leader) = &mut self.state else { return };
-        let Some(progress) = leader.progress.get_mut(&follower) else { return };
-
-        if snapshot_index > self.log.last().index {
-            let round = leader.round;
-            let request = Body::AppendEntries {
-                prev: EntryId { index: snapshot_index, term: NO_ENTRY_TERM },
-                commit: self.commit_index(),
-                heartbeat: false,
-                round,
-                entries: Vec::new(),
-                // The follower does not read this checksum.
-                sum: Some(0),
-            };
-            self.send(follower, request);
-            return;
-        }
-
-        // Ignore a late reply: to an outdated request, or from before the follower acknowledged `snapshot_index`.
-        let is_current = progress.is_in_snapshot_mode() || progress.rejection_is_current(prev_index);
-        if is_current && progress.match_index < snapshot_index {
-            // The leader's own snapshot may end even later.
-            let new_prev_index = snapshot_index.max(self.log.base().index);
-            progress.probe(new_prev_index + 1);
-        }
-    }
-
-    /// Returns the first entry of the request, including `prev`, at which the logs have diverged.
-    fn find_divergence(&self, request: &AppendEntries) -> Option<EntryId> {
-        let prev = request.prev;
+        // Compare the contents up to `prev`. This log can lack `prev` here only if a puzzle has broken `keeps_prefix`.
         if let Some(checksum) = request.checksum
             && self.log.has(prev)
             && self.log.checksum(prev.index) != checksum
         {
-            return Some(prev);
+            return Comparison::Diverged(prev);
         }
 
-        let diverged = request.entries.iter().find(|entry| self.is_diverged(entry))?;
-        Some(diverged.id)
+        match request.entries.iter().find(|entry| self.is_diverged(entry)) {
+            Some(entry) => Comparison::Diverged(entry.id),
+            None => Comparison::Compatible,
+        }
     }
 
-    /// Returns true if the leader's entry conflicts with a committed entry, or has the id of a local entry but
-    /// different contents.
+    /// Returns true if the leader's entry would overwrite a committed entry, or has the id of an entry of this log but
+    /// other contents.
     fn is_diverged(&self, leader_entry: &Entry) -> bool {
-        let Some(local) = self.log.entry(leader_entry.id.index) else { return false };
-        if local.id != leader_entry.id {
+        let Some(own) = self.log.entry(leader_entry.id.index) else { return false };
+        if own.id != leader_entry.id {
             // Overwriting an uncommitted entry is normal in Raft.
-            return local.id.index <= self.known_committed();
+            return own.id.index <= self.known_committed();
         }
 
         // `chain_entry(0, entry)` is the checksum of a single entry.
-        self.config.rules.compares_contents() && chain_entry(0, local) != chain_entry(0, leader_entry)
+        self.config.rules.compares_contents() && chain_entry(0, own) != chain_entry(0, leader_entry)
     }
 
-    /// Handles a leader that was asked to resume after this node's snapshot, but has no entry at the snapshot's last
-    /// `index`.
-    fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
-        if index <= self.known_committed() {
-            let local = self.log.id(index).unwrap_or(self.log.base());
-            let description = format!("{local} is committed here, but the leader's log ends earlier");
-            self.refuse_leader_log(leader, EntryId { index, term: NO_ENTRY_TERM }, &description);
+    /// Returns a compatible request, unless it is malformed (`validation.rs`). It may end an earlier divergence.
+    fn accept_request(&mut self, leader: NodeId, request: AppendEntries) -> Option<AppendEntries> {
+        if let Err(error) = self.validate_entries(leader, request.prev, &request.entries) {
+            self.report_error(error);
+            return None;
         }
+
+        // With a checksum, the request shows that nothing has diverged up to its last entry.
+        let covers_divergence = self.diverged_at.is_some_and(|index| index <= request.last_index());
+        if covers_divergence && request.checksum.is_some() {
+            self.clear_divergence();
+        }
+        Some(request)
     }
 
-    /// Refuses the leader's log, and describes how it differs at `leader_entry`.
-    pub(in crate::raft) fn refuse_diverged_entry(&mut self, leader: NodeId, leader_entry: EntryId) {
-        let local = self.log.id(leader_entry.index).unwrap_or(self.log.base());
-        let description = if local == leader_entry {
-            format!("both have {local}, but with different strings at or before it")
+    pub(in crate::raft) fn clear_divergence(&mut self) {
+        self.diverged_at = None;
+        self.conflicting_snapshot = None;
+    }
+}
+
+// Refusing a leader's log. The first two functions only describe the divergence for `refuse_log`.
+impl Raft {
+    /// The leader's log differs from this one at or before `leader_entry`.
+    pub(in crate::raft) fn refuse_entry(&mut self, leader: NodeId, leader_entry: EntryId) {
+        let own = self.log.id(leader_entry.index).unwrap_or(self.log.base());
+        let description = if own == leader_entry {
+            format!("both have {own}, but with different strings at or before it")
         } else {
-            format!("{local} is committed here, but the leader has {leader_entry}")
+            format!("{own} is committed here, but the leader has {leader_entry}")
         };
-
-        self.refuse_leader_log(leader, leader_entry, &description);
+        self.refuse_log(leader, leader_entry.index, description);
     }
 
-    /// Refuses a leader whose log diverges at or before `leader_entry`, and reports it.
-    pub(in crate::raft) fn refuse_leader_log(&mut self, leader: NodeId, leader_entry: EntryId, description: &str) {
+    /// The leader's snapshot lacks committed entries. It is remembered, so that it is not received again.
+    pub(in crate::raft) fn refuse_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta) {
+        self.conflicting_snapshot = Some(meta);
+
+        let description = format!("its snapshot through {} lacks entries that are committed here", meta.last);
+        self.refuse_log(leader, meta.last.index, description);
+    }
+
+    /// Records that the logs have diverged at or before `index`, and tells the operator and the leader.
+    pub(super) fn refuse_log(&mut self, leader: NodeId, index: Index, description: String) {
         // Report only the start of a divergence.
         if self.diverged_at.is_none() {
             self.report_error(format!(
@@ -196,20 +140,14 @@ impl Raft {
                  entries. Do not delete its data; see \"A conflicting log\" in client/docs/data.md"
             ));
         }
-        self.refuse_without_report(leader, leader_entry);
-    }
+        self.diverged_at = Some(index);
 
-    /// Records the divergence, and tells the leader. The reply keeps the connection open, but the leader counts it
-    /// neither as an acknowledgement nor as contact with a follower.
-    pub(in crate::raft) fn refuse_without_report(&mut self, leader: NodeId, leader_entry: EntryId) {
-        self.diverged_at = Some(leader_entry.index);
-
-        // `Refused` names the data directory (`disk`) that the receiver should have, and normally tells it that it has
-        // the wrong one (`trust.rs`). With the leader's actual directory, it means "conflicting log".
+        // This reply only keeps the connection open: it counts neither as an acknowledgement nor as contact with a
+        // follower. It is addressed with the id of the leader's data directory.
         if self.config.rules.compares_contents()
-            && let Some(disk) = self.last_trusted_disk_of(leader)
+            && let Some(leader_disk) = self.last_trusted_disk_of(leader)
         {
-            self.send(leader, Body::Refused { disk });
+            self.send(leader, Body::conflicting_log(leader_disk));
         }
     }
 }

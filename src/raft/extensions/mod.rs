@@ -12,6 +12,7 @@
 //! - `missing_entry.rs`: a node that has lost a committed entry waits for it before it starts an election.
 //! - `damaged_follower.rs`: the leader resends entries that a follower has acknowledged and then lost.
 //! - `divergence.rs`: the nodes detect logs that differ after a restore from backup.
+//! - `compacted_entries.rs`: that comparison also works if the follower's snapshot has replaced the entries.
 //!
 //! Other:
 //!
@@ -19,6 +20,7 @@
 //! - `validation.rs`: a node rejects messages that no correct node can send.
 
 mod commit_delay;
+mod compacted_entries;
 mod damaged_follower;
 mod divergence;
 mod missing_entry;

@@ -1,0 +1,112 @@
+//! Extension: handles an AppendEntries that starts inside the follower's snapshot.
+//!
+//! A follower compares each request with its own log (`divergence.rs`), but its snapshot has replaced the start of that
+//! log. Of that part, it knows only the last entry's id (the *base*), and the checksum of the log up to there.
+//!
+//! Suppose that the base has index 9. A request with the entries 8 to 11 includes it, so the follower skips 8 and 9, and
+//! compares from there. A request with the entries 3 and 4 cannot be compared, and starts this exchange:
+//!
+//! 1. The follower rejects the request, and asks the leader to continue after index 9.
+//! 2. The leader does so. If it has no entry 9, it reports that instead.
+//! 3. After such a report, the follower refuses the leader, which lacks a committed entry.
+
+use crate::raft::ready::AppendEntries;
+use crate::raft::state::{Raft, State};
+use crate::types::message::{Body, Conflict};
+use crate::types::sum::chain_entry;
+use crate::types::{EntryId, Index, NodeId, Term};
+
+/// The report of step 2 is an AppendEntries with this prevLogTerm, which no entry has.
+const NO_ENTRY_TERM: Term = 0;
+
+impl Raft {
+    /// Returns a request that starts at or after the base, or `None` if this function has dealt with the request.
+    pub(super) fn skip_compacted_entries(
+        &mut self,
+        leader: NodeId,
+        mut request: AppendEntries,
+    ) -> Option<AppendEntries> {
+        // Index 0, the start of every log, always has term 0.
+        let is_short_log_report = request.prev.term == NO_ENTRY_TERM && request.prev.index > 0;
+        if is_short_log_report {
+            self.on_short_leader_log(leader, request.prev.index);
+            return None;
+        }
+
+        let base = self.log.base();
+        if request.last_index() >= base.index {
+            // Move `prev` to the base, unless it is already further. `chain_entry` extends a checksum by one entry.
+            let compacted_count = base.index.saturating_sub(request.prev.index) as usize;
+            for entry in request.entries.drain(..compacted_count) {
+                request.prev = entry.id;
+                request.checksum = request.checksum.map(|checksum| chain_entry(checksum, &entry));
+            }
+            return Some(request);
+        }
+
+        // The request ends before the base. It needs no comparison if it ends at index 0, where all logs match, or if
+        // it has no checksum: the follower then assumes, like the paper, that committed entries match.
+        let needs_comparison = request.last_index() > 0 && request.checksum.is_some();
+        if needs_comparison {
+            self.request_entries_after_snapshot(leader, request.prev, request.round);
+            return None;
+        }
+
+        // Substitute a request that always matches and appends nothing. The reply will acknowledge only the original
+        // request's last index, which `on_append_entries` has saved.
+        Some(AppendEntries { prev: base, entries: Vec::new(), checksum: None, ..request })
+    }
+
+    /// Step 1, on the follower. `prev` and `round` are from the leader's request.
+    pub(in crate::raft) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
+        // An ordinary rejection asks for an index at or before `prev`, so the leader can tell the two apart.
+        let next_index = self.log.base().index + 1;
+        self.send(leader, Body::Rejected { prev, conflict: Conflict::Lacks(next_index), round });
+    }
+
+    /// Step 2, on the leader. The follower has rejected `prev_index`, because its snapshot ends at `snapshot_index`.
+    pub(in crate::raft) fn probe_after_follower_snapshot(
+        &mut self,
+        follower: NodeId,
+        prev_index: Index,
+        snapshot_index: Index,
+    ) {
+        let State::Leader(leader) = &mut self.state else { return };
+        let Some(progress) = leader.progress.get_mut(&follower) else { return };
+
+        // A leader has all committed entries, so this happens only after a restore from backups.
+        if snapshot_index > self.log.last().index {
+            let round = leader.round;
+            let short_log_report = Body::AppendEntries {
+                prev: EntryId::new(snapshot_index, NO_ENTRY_TERM),
+                commit: self.commit_index(),
+                heartbeat: false,
+                round,
+                entries: Vec::new(),
+                // The follower does not read this checksum.
+                sum: Some(0),
+            };
+            self.send(follower, short_log_report);
+            return;
+        }
+
+        // Ignore a late reply: to an outdated request, or from before the follower acknowledged `snapshot_index`.
+        let is_current = progress.is_in_snapshot_mode() || progress.rejection_is_current(prev_index);
+        if is_current && progress.match_index < snapshot_index {
+            // The leader's own snapshot may end even later.
+            let new_prev_index = snapshot_index.max(self.log.base().index);
+            progress.probe(new_prev_index + 1);
+        }
+    }
+
+    /// Step 3, on the follower. The leader has no entry at `index`.
+    fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
+        // The report may have been meant for an earlier process of this node, which had more data.
+        if index > self.known_committed() {
+            return;
+        }
+
+        let own = self.log.id(index).unwrap_or(self.log.base());
+        self.refuse_log(leader, index, format!("{own} is committed here, but the leader's log ends earlier"));
+    }
+}
