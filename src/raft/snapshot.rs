@@ -1,13 +1,18 @@
 //! The InstallSnapshot RPC (§7, Figure 13).
 //!
-//! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The caller writes snapshots, reads the leader's
-//! chunks, and stores the follower's. The leader sends one chunk at a time. The follower replies with the number of
-//! bytes that it has stored, and the leader continues from there. After the last chunk, the follower installs the
-//! snapshot, and replies as to a successful AppendEntries. A lost chunk is resent with a heartbeat.
+//! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The *raft loop*, which calls it, reads and writes
+//! the files. The leader sends one chunk at a time, and resends a lost one with a heartbeat.
 //!
-//! The log's *base* is the last entry in this node's snapshot. Extension (`divergence.rs`): after a restore from
-//! backups, even committed entries can differ between nodes. To detect that, a request or a snapshot carries a checksum
-//! (`sum`) of the leader's log.
+//! On the follower, `on_install_snapshot` passes each chunk to the raft loop, which reports back in a later step:
+//!
+//! | the raft loop reports | handler | reply to the leader |
+//! |---|---|---|
+//! | the chunk is stored | `on_chunk_stored` | the number of bytes stored, where the leader continues |
+//! | the snapshot is complete | `on_snapshot_stored` | as to a successful AppendEntries, after installing it |
+//! | the snapshot is discarded | `on_snapshot_discarded` | 0 bytes stored, so the leader starts again |
+//!
+//! Extension (`divergence.rs`): after a restore from backups, even committed entries can differ between nodes. To detect
+//! that, a snapshot carries the checksum (`sum`) of the leader's log up to its last entry.
 
 use std::sync::Arc;
 
@@ -20,11 +25,7 @@ use crate::types::{EntryId, Identity, NodeId, SnapshotMeta};
 /// has no round, so such a reply to it carries this value.
 const NO_ROUND: u64 = 0;
 
-/// Builds the acknowledgement of a chunk. Despite its name, `SnapshotTaken` reports the number of bytes stored so far.
-fn chunk_ack(meta: SnapshotMeta, stored_bytes: u64) -> Body {
-    Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes }
-}
-
+// The leader sends the chunks.
 impl Raft {
     /// Sends the next chunk to each follower that needs entries from the snapshot.
     pub(super) fn send_snapshot_chunks(&mut self) {
@@ -39,14 +40,29 @@ impl Raft {
         }
     }
 
-    /// Figure 13, receiver implementation, steps 2 to 4. `check_term` in `election.rs` has done step 1.
+    /// Handles a follower's report of how many bytes it has stored. `last` and `crc` identify the snapshot.
+    pub(super) fn on_chunk_ack(&mut self, follower: NodeId, last: EntryId, crc: u32, stored_bytes: u64) {
+        let Some(progress) = self.state.progress(follower) else { return };
+        progress.last_contact = self.now;
+
+        let may_be_corrupt = progress.on_chunk_ack(last, crc, stored_bytes, self.window);
+        if may_be_corrupt {
+            // The follower was sent the whole snapshot, and asks for it again. Have the raft loop verify the file.
+            self.ready.check_snapshot = self.snapshot;
+        }
+    }
+}
+
+// The follower receives the chunks.
+impl Raft {
+    /// Figure 13, receiver implementation. `check_term` in `election.rs` has done step 1.
     pub(super) fn on_install_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta, offset: u64, data: Arc<str>) {
         if meta.last.index <= self.known_committed() {
-            self.on_committed_snapshot(leader, meta);
+            self.on_needless_snapshot(leader, meta);
             return;
         }
 
-        // Extension (`divergence.rs`): do not receive a snapshot again that is known to conflict with this node's log.
+        // Extension (`divergence.rs`): this node has already received and refused this snapshot.
         if self.conflicting_snapshot == Some(meta) {
             self.refuse_snapshot(leader, meta);
             return;
@@ -59,73 +75,50 @@ impl Raft {
             return;
         }
 
-        // 2. "Create new snapshot file if first chunk (offset is 0)."
+        // 2. "Create new snapshot file if first chunk (offset is 0)." This abandons the transfer of any other snapshot.
         let is_first_chunk = offset == 0 && !data.is_empty();
-        if is_first_chunk && !self.is_receiving_snapshot(meta) {
+        if is_first_chunk && !self.is_receiving(meta) {
             let text = format!("receiving through {} from leader {leader}: {} bytes", meta.last, meta.bytes);
             self.report(EventKind::Snapshot { text });
             self.incoming_snapshot = Some(IncomingSnapshot { meta, stored_bytes: 0, pending_chunk_end: None });
         }
 
-        let incoming = match &mut self.incoming_snapshot {
-            Some(incoming) if incoming.meta == meta => incoming,
-            // The first chunk has not arrived, so ask for it.
-            _ => {
-                self.send(leader, chunk_ack(meta, 0));
-                return;
-            }
+        self.store_if_next(StoreChunk { meta, offset, data }, chunk_end);
+    }
+
+    fn is_receiving(&self, meta: SnapshotMeta) -> bool {
+        self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta)
+    }
+
+    /// 3. "Write data into snapshot file at given offset." Chunks are written in order, and one at a time. For any chunk
+    ///    but the next one, the leader is told where to continue.
+    fn store_if_next(&mut self, chunk: StoreChunk, chunk_end: u64) {
+        let meta = chunk.meta;
+        let Some(incoming) = self.incoming_snapshot.as_mut().filter(|incoming| incoming.meta == meta) else {
+            // The first chunk has not arrived.
+            self.send_chunk_ack(meta, 0);
+            return;
         };
+
+        // Drop the chunk while another one is being written, because the end of that write causes a reply anyway.
+        // `ready.store_chunk` can hold a chunk of a transfer that this same step has abandoned.
         if incoming.pending_chunk_end.is_some() || self.ready.store_chunk.is_some() {
-            // An earlier chunk is still being written. `on_chunk_stored` will reply.
             return;
         }
 
         let stored_bytes = incoming.stored_bytes;
-        if offset == stored_bytes && !data.is_empty() {
-            // 3. "Write data into snapshot file at given offset." `on_chunk_stored` then replies, as in step 4.
+        if chunk.offset == stored_bytes && !chunk.data.is_empty() {
             incoming.pending_chunk_end = Some(chunk_end);
-            self.ready.store_chunk = Some(StoreChunk { meta, offset, data });
+            self.ready.store_chunk = Some(chunk);
         } else {
-            // This is not the next chunk, so tell the leader where to continue.
-            self.send(leader, chunk_ack(meta, stored_bytes));
+            self.send_chunk_ack(meta, stored_bytes);
         }
     }
 
-    fn is_receiving_snapshot(&self, meta: SnapshotMeta) -> bool {
-        self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta)
-    }
-
-    /// Handles a snapshot that covers only entries which this node has committed, and checks that they match.
-    fn on_committed_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta) {
-        if !self.config.rules.compares_contents() {
-            // In plain Raft, committed entries always match. A real node never takes this branch.
-            self.send_matched(leader, meta.last.index, NO_ROUND);
-        } else if meta.last.index < self.log.base().index {
-            // This node has compacted that entry, so it has no checksum to compare.
-            self.request_entries_after_snapshot(leader, meta.last, NO_ROUND);
-        } else if self.log.has_with_checksum(meta.last, meta.sum) {
-            self.send_matched(leader, meta.last.index, NO_ROUND);
-        } else {
-            self.refuse_entry(leader, meta.last);
-        }
-    }
-
-    /// Handles a follower's report of how many bytes it has stored. `last` and `crc` identify the snapshot.
-    pub(super) fn on_chunk_ack(&mut self, follower: NodeId, last: EntryId, crc: u32, stored_bytes: u64) {
-        let Some(progress) = self.state.progress(follower) else { return };
-        progress.last_contact = self.now;
-
-        let may_be_corrupt = progress.on_chunk_ack(last, crc, stored_bytes, self.window);
-        if may_be_corrupt {
-            // The follower was sent the whole snapshot, and asks for it again. Have the caller verify the file.
-            self.ready.check_snapshot = self.snapshot;
-        }
-    }
-
-    /// Figure 13, step 4: "Reply and wait for more data chunks if done is false."
+    /// 4. "Reply and wait for more data chunks if done is false."
     pub(super) fn on_chunk_stored(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
         let Some(incoming) = &mut self.incoming_snapshot else { return };
-        // Ignore any chunk but the awaited one. It is from an earlier transfer, which another snapshot has interrupted.
+        // Ignore a late report about a chunk of an abandoned transfer.
         if incoming.meta != meta || incoming.pending_chunk_end != Some(stored_bytes) {
             return;
         }
@@ -135,15 +128,9 @@ impl Raft {
         self.send_chunk_ack(meta, stored_bytes);
     }
 
-    fn send_chunk_ack(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
-        if let State::Follower { leader: Some(leader) } = self.state {
-            self.send(leader, chunk_ack(meta, stored_bytes));
-        }
-    }
-
-    /// Asks the leader to start again, after the caller has discarded the snapshot that this node was receiving.
+    /// Asks the leader to start again, for example because the received file is corrupt.
     pub(super) fn on_snapshot_discarded(&mut self, meta: SnapshotMeta, reason: String) {
-        if !self.is_receiving_snapshot(meta) {
+        if !self.is_receiving(meta) {
             return;
         }
         self.incoming_snapshot = None;
@@ -157,30 +144,38 @@ impl Raft {
         self.send_chunk_ack(meta, 0);
     }
 
-    /// Installs a completely received snapshot, unless it is no longer needed or conflicts with this node's log.
+    /// Tells the leader, if one is known, how many bytes of the snapshot are stored.
+    fn send_chunk_ack(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
+        if let State::Follower { leader: Some(leader) } = self.state {
+            self.send(leader, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
+        }
+    }
+}
+
+// The follower installs the snapshot, or declines it.
+impl Raft {
+    /// Handles a completely received snapshot. The raft loop has done step 5, "Save snapshot file".
     ///
     /// `identity` is the ids of the cluster and of the nodes' data directories in the snapshot (`trust.rs`).
     /// `extends_state` is false if the snapshot lacks entries that this node has committed.
     pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, extends_state: bool) {
-        if !self.is_receiving_snapshot(meta) {
+        if !self.is_receiving(meta) {
             return;
         }
         self.incoming_snapshot = None;
 
         // Without a known leader, ignore the snapshot. The next leader sends what this node lacks.
         let State::Follower { leader: Some(leader) } = self.state else { return };
+
         if meta.last.index <= self.known_committed() {
-            self.on_committed_snapshot(leader, meta);
-            return;
-        }
-
-        // Extension (`divergence.rs`).
-        if !extends_state && self.config.rules.compares_contents() {
+            // This node has caught up during the transfer.
+            self.on_needless_snapshot(leader, meta);
+        } else if !extends_state && self.config.rules.compares_contents() {
+            // Extension (`divergence.rs`), which only tests and puzzles turn off.
             self.refuse_snapshot(leader, meta);
-            return;
+        } else {
+            self.install_snapshot(leader, meta, identity);
         }
-
-        self.install_snapshot(leader, meta, identity);
     }
 
     /// Figure 13, steps 6 to 8. The term and the vote are kept.
@@ -188,22 +183,20 @@ impl Raft {
         let SnapshotMeta { last, sum: checksum, bytes, .. } = meta;
 
         // 6. "If existing log entry has same index and term as snapshot's last included entry, retain log entries
-        //    following it." Extension (`divergence.rs`): the checksum must be the same too.
+        //    following it." Extension (`divergence.rs`): an entry with another checksum counts as absent.
         // 7. Otherwise, "discard the entire log."
-        let own_entry = match self.log.id(last.index) {
-            Some(id) if self.log.checksum(id.index) == checksum => Some(id),
-            _ => None,
-        };
+        let own_entry = self.log.id(last.index).filter(|id| self.log.checksum(id.index) == checksum);
         let keeps_tail = self.config.rules.keeps_tail(last, own_entry);
         self.ready.compacted = self.log.install(last, checksum, keeps_tail);
 
-        // 8. "Reset state machine using snapshot contents." The caller does that when it sees `installed`.
+        // 8. "Reset state machine using snapshot contents." The raft loop does that when it sees `installed`.
         self.snapshot = Some(meta);
         self.ready.installed = Some(meta);
         self.set_commit_index(last.index);
         self.last_applied = last.index;
         self.leader_commit = self.leader_commit.max(last.index);
 
+        // The snapshot gets one line, in place of a COMMIT line for each of its entries.
         self.reporting.reported_commit = last.index;
         self.report(EventKind::Installed { last, sum: checksum, bytes, from: leader });
 
@@ -212,5 +205,19 @@ impl Raft {
         self.update_identity(new_identity);
 
         self.send_matched(leader, last.index, NO_ROUND);
+    }
+
+    /// Answers a snapshot whose entries this node has all committed. In Raft, those entries match the leader's.
+    /// Extension (`divergence.rs`): this node verifies that before it says so.
+    fn on_needless_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta) {
+        let is_match = !self.config.rules.compares_contents() || self.log.has_with_checksum(meta.last, meta.sum);
+        if is_match {
+            self.send_matched(leader, meta.last.index, NO_ROUND);
+        } else if meta.last.index < self.log.base().index {
+            // This node's own snapshot ends later, at the log's *base*. It has no checksum to compare before that.
+            self.request_entries_after_snapshot(leader, meta.last, NO_ROUND);
+        } else {
+            self.refuse_entry(leader, meta.last);
+        }
     }
 }
