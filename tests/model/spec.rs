@@ -49,15 +49,15 @@ pub enum Rule {
     /// While a node's Readmit is *pending* (in the log, but not known to be committed), its new disk is still ignored.
     /// So a majority without that node must commit the Readmit. In later terms, only a candidate with the Readmit and
     /// all earlier entries can win, and it ignores the lost disk's votes. So what that disk held no longer matters.
-    /// [`distrust_reason`](../../src/trust/mod.rs)
+    /// [`check_disk`](../../src/trust/registry.rs)
     IgnoreNewDiskWhilePending,
     /// While a node's Readmit is pending, its old disk is ignored too. The Readmit may be committed already, and the
     /// new disk may have voted or stored entries since. The old disk, if it returns, knows nothing of that.
-    /// [`distrust_reason`](../../src/trust/mod.rs)
+    /// [`check_disk`](../../src/trust/registry.rs)
     IgnoreOldDiskWhilePending,
     /// A node neither votes nor starts an election while its own log distrusts its disk. Otherwise an old disk that has
     /// returned could vote for itself in a term in which the new disk has voted.
-    /// [`may_vote_in`](../../src/trust/mod.rs)
+    /// [`may_vote_in`](../../src/trust/refusals.rs)
     DistrustOwnDisk,
 
     // Rules that safety needs, in the transport. `Raft` relies on its caller for these.
@@ -84,11 +84,11 @@ pub enum Rule {
     // the code, because the search is bounded.
     /// A readmitted node votes only in terms after that of its Readmit, because it may have helped to elect an earlier
     /// leader. The election restriction has the same effect: no candidate of those terms is as up-to-date.
-    /// [`may_vote_in`](../../src/trust/mod.rs)
+    /// [`may_vote_in`](../../src/trust/refusals.rs)
     VoteOnlyInLaterTerms,
     /// A candidate counts the vote of a readmitted node only in terms after that of the Readmit, for the same reason.
     /// A candidate that has the Readmit is always in such a term.
-    /// [`vote_counts`](../../src/trust/mod.rs)
+    /// [`vote_counts`](../../src/trust/registration.rs)
     CountVoteOnlyInLaterTerms,
     /// A leader resets a node's matchIndex when it appends or commits a Readmit for that node, because the entries that
     /// the node has acknowledged are lost.
@@ -96,18 +96,18 @@ pub enum Rule {
     ResetMatchIndex,
     /// A leader appends no Readmit while another is pending. With two nodes ignored, too few might remain to commit
     /// either entry.
-    /// [`decide_readmission`](../../src/trust/mod.rs)
+    /// [`decide_readmission`](../../src/trust/registration.rs)
     OneReadmitAtATime,
 
     // Exceptions to the rules above. Safety does not need them, but without them a cluster could stay unavailable.
     /// A node trusts a hello that names a newer Readmit than the node knows to be committed, unless an even newer one
     /// is pending. Otherwise a node that has missed a Readmit would never accept the readmitted node as its leader.
-    /// [`distrust_reason`](../../src/trust/mod.rs)
+    /// [`check_disk`](../../src/trust/registry.rs)
     TrustNewerReadmission,
     /// Despite a pending Readmit, a node accepts a request from the old disk if the request proves that this disk has
     /// an entry of a later term. The Readmit may never be committed, and the old disk may return. If it then leads, it
     /// must be able to overwrite the Readmit.
-    /// [`distrust_reason`](../../src/trust/mod.rs)
+    /// [`check_disk`](../../src/trust/registry.rs)
     TrustLaterLog,
     /// Whatever its own log says about its disk, a node may vote if the candidate knows that this disk's Readmit is
     /// committed. Otherwise a cluster of three would have no majority if its leader failed right after that commit.

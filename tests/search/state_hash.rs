@@ -159,7 +159,11 @@ const FIELDS: [Fields; 8] = [
         ignored: "base base_checksum checksums registrations recovered_index durable_index pending_batches \
                   last_batch_number last_metadata_batch_number",
     },
-    Fields { type_name: "Trust", hashed: "identity last_hello untrusted", ignored: "local rules refused_by data_dir" },
+    Fields {
+        type_name: "Trust",
+        hashed: "identity trusted_hellos untrusted_hellos",
+        ignored: "local rules refused_by data_dir",
+    },
     // The searched runs are too short to reach the flow control limits.
     Fields { type_name: "Flow", hashed: "", ignored: "inflight inflight_bytes batch_limit" },
 ];

@@ -46,7 +46,7 @@ impl Raft {
     /// Returns the reason to refuse local reads, if this node's copy of the data may be incomplete.
     pub(crate) fn local_read_error(&self) -> Option<String> {
         // The cluster believes that this node has lost its data directory (`trust.rs`).
-        if self.trust.is_rejected(self.leader(), self.log.registrations()) {
+        if !self.trust.may_serve_reads(self.leader(), self.log.registrations()) {
             return Some("the cluster does not trust its disk".into());
         }
 

@@ -73,12 +73,7 @@ impl Raft {
 
     /// Handles a hello that comes without a message: after a handshake, or because it has changed.
     pub(in crate::raft) fn on_hello(&mut self, hello: &Hello) {
-        // If the peer has changed, any distrust between the two nodes is outdated. Otherwise the hello must not erase
-        // the peer's refusal, which may have overtaken it on the other connection.
-        if self.trust.shows_change(hello) {
-            self.trust.clear_distrust(hello.node);
-        }
-
+        self.trust.clear_distrust_if_changed(hello);
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);
         }
