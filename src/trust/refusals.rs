@@ -1,15 +1,15 @@
 //! Whether this node may vote and serve reads with its own disk. `mod.rs` explains the terms.
 //!
 //! A node that has lost its disk can learn that in two ways: from its own log, if that registers another disk, or from
-//! a peer's *refusal*. A refusal counts until one of these events suggests that it is outdated. If it is not, the peer
-//! repeats it when it gets this node's next message.
+//! a peer's *refusal*. A refusal counts until one of these events suggests that it is outdated. Ending one too
+//! early is safe: the peer still ignores this node, and repeats the refusal when it gets this node's next message.
 //!
 //! | event | which refusals end | function |
 //! |---|---|---|
 //! | a connection to or from a peer closes | that peer's | `clear_distrust` |
 //! | a peer has another disk, or has joined a cluster or been readmitted | that peer's | `clear_distrust` |
 //! | this node's own readmission is committed | all | `forget_refusals` |
-//! | this node has caught up with a leader | all | `forget_refusals` |
+//! | this node has caught up with a leader, even a deposed one | all | `forget_refusals` |
 
 use super::{DiskEntries, Trust};
 use crate::event::Reason;

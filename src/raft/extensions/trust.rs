@@ -21,9 +21,12 @@ use crate::types::{Command, DiskId, EntryId, Hello, Identity, Index, NodeId, Rec
 impl Raft {
     /// Returns the handshake line that this node sends on each connection, and again whenever it changes.
     ///
-    /// **The messages of a step belong to the hello from before that step.** Announce a changed hello only after the
-    /// step is synced, and its messages are sent. If a message is still queued when a hello with a newer `disk.since`
-    /// is sent, drop the message. Otherwise a peer could count a vote that this node granted before its readmission.
+    /// After a readmission, the hello names that entry in `disk.since`, and the peers trust what follows it. So that
+    /// they count no vote from before the readmission, the caller must follow two rules:
+    ///
+    /// 1. **The messages of a step belong to the hello from before that step.** Announce a changed hello only after the
+    ///    step is synced, and its messages are sent.
+    /// 2. If a message is still queued when a hello with a newer `disk.since` is sent, drop the message.
     pub fn hello(&self) -> Hello {
         self.trust.hello()
     }
@@ -43,7 +46,10 @@ impl Raft {
     pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.trust.last_trusted_disk_of(peer)
     }
+}
 
+// A peer has lost its disk: this node ignores it.
+impl Raft {
     /// Returns true if the sender is trusted. Otherwise its message must be ignored, and it may be sent `Refused`,
     /// which names its registered disk. `message` is `None` if no complete message has come with the hello.
     pub(in crate::raft) fn check_sender(&mut self, from: &Hello, message: Option<&Message>) -> bool {
@@ -53,10 +59,7 @@ impl Raft {
             SenderTrust::Replaced => {
                 // The peer has returned with another disk, and is trusted, for example because that disk was
                 // readmitted. Drop the queued replies: a vote for the old process must not elect the new one.
-                self.ready.messages.retain(|(to, message)| {
-                    let is_reply_to_peer = *to == peer && message.body.kind() == Kind::Answer;
-                    !is_reply_to_peer
-                });
+                self.ready.messages.retain(|(to, message)| *to != peer || message.body.kind() != Kind::Answer);
                 true
             }
             SenderTrust::Untrusted { complaint: error, refuse: registered_disk } => {
@@ -74,16 +77,23 @@ impl Raft {
     /// Handles a hello that comes without a message: after a handshake, or because it has changed.
     pub(in crate::raft) fn on_hello(&mut self, hello: &Hello) {
         self.trust.clear_distrust_if_changed(hello);
+
+        // This records whether the peer is trusted. There is no message to drop if it is not.
         if self.peers().contains(&hello.node) {
             self.check_sender(hello, None);
         }
     }
+}
 
+// This node has lost its disk: it neither votes nor leads. It learns of the loss from its own log, or from a peer's
+// *refusal*. `trust/refusals.rs` keeps the refusals, and decides whether they count.
+impl Raft {
     /// Handles a peer's `Refused`: the peer refuses this node, and expects it to have `disk`.
     pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
-        let outcome = self.trust.on_refusal(from, disk, self.log.registrations());
-        // `None` means that the refusal is to be ignored.
-        let Some((error, must_step_down)) = outcome else { return };
+        let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.registrations()) else {
+            // The refusal is nothing new, or is not about the disk.
+            return;
+        };
 
         self.report_repeated_error(&error);
         if must_step_down {
@@ -91,11 +101,8 @@ impl Raft {
         }
     }
 
-    /// Forgets the peers' refusals if this node has all entries that its leader has committed. A refusal may have been
-    /// delayed across this node's readmission, and the node can now judge its disk by its own log. If that leader has
-    /// been deposed, the refusal may still be right. The peer then repeats it when it gets this node's next message.
-    ///
-    /// Until a leader sends a request, an outdated refusal stays in effect.
+    /// Runs after each successful AppendEntries. A node that has all of its leader's committed entries knows the
+    /// registered disks itself, so it drops the refusals, which may be from before its readmission.
     pub(in crate::raft) fn forget_refusals_if_caught_up(&mut self, leader_commit: Index) {
         let has_caught_up = self.commit_index() == leader_commit;
         // Until a leader has committed an entry of its own term, its commit index may be out of date (§8).
@@ -105,6 +112,12 @@ impl Raft {
         }
     }
 
+    /// Checks that this node may vote in `term`, for itself or for another node. It may not if its disk is untrusted,
+    /// or was readmitted in that term or a later one: it may already have voted with the lost disk.
+    fn check_may_vote(&self, term: Term) -> Result<(), Reason> {
+        self.trust.may_vote_in(term, self.log.registrations())
+    }
+
     /// Steps down if this node may not vote in this term, because its vote for itself is then invalid.
     fn step_down_if_ineligible(&mut self) {
         if self.role() != Role::Follower
@@ -112,12 +125,6 @@ impl Raft {
         {
             self.become_follower(None, reason);
         }
-    }
-
-    /// Checks that this node may vote in `term`, for itself or for another node. It may not if its disk is untrusted,
-    /// or was readmitted in that term or a later one: it may already have voted with the lost disk.
-    fn check_may_vote(&self, term: Term) -> Result<(), Reason> {
-        self.trust.may_vote_in(term, self.log.registrations())
     }
 
     /// Denies a vote that is unsafe because this node has lost its disk, or has lost a committed entry
@@ -156,14 +163,10 @@ impl Raft {
             self.state = State::Follower { leader: None };
         }
     }
+}
 
-    /// Applies the registrations and readmissions among the committed entries from `first` to `last`.
-    pub(in crate::raft) fn apply_registrations(&mut self, first: Index, last: Index) {
-        if let Some(identity) = self.trust.identity_after_commit(first, last, self.log.registrations()) {
-            self.update_identity(identity);
-        }
-    }
-
+// The leader registers and readmits disks, and all nodes apply those entries.
+impl Raft {
     /// Returns the command that registers the disks which are not in the log yet, if there are any.
     pub(in crate::raft) fn disks_to_register(&self) -> Option<Command> {
         self.trust.disks_to_register(self.log.registrations())
@@ -200,20 +203,19 @@ impl Raft {
         }
     }
 
-    /// On a leader, forgets the entries that `node` acknowledged with its lost disk, and starts again as after an
-    /// election.
-    fn reset_progress(&mut self, node: NodeId) {
-        if let Some(progress) = self.state.progress(node) {
-            progress.reset_match();
-            progress.probe(self.log.last().index + 1);
+    /// Applies the registrations and readmissions among the committed entries from `first` to `last`.
+    pub(in crate::raft) fn apply_registrations(&mut self, first: Index, last: Index) {
+        if let Some(identity) = self.trust.identity_after_commit(first, last, self.log.registrations()) {
+            self.update_identity(identity);
         }
     }
 
     /// Adopts the cluster id and the registered disks from committed entries, or from an installed snapshot.
     pub(in crate::raft) fn update_identity(&mut self, identity: Identity) {
-        // `None` means that the identity is unchanged.
-        let change = self.trust.update_identity(identity, self.log.registrations());
-        let Some(readmitted_nodes) = change else { return };
+        let Some(readmitted_nodes) = self.trust.update_identity(identity, self.log.registrations()) else {
+            // The identity is unchanged.
+            return;
+        };
 
         self.ready.records.push(Record::Identity(self.identity().clone()));
         for (peer, disk) in readmitted_nodes {
@@ -222,6 +224,16 @@ impl Raft {
             self.reset_progress(peer);
         }
 
+        // The new identity may register another disk for this node.
         self.step_down_if_ineligible();
+    }
+
+    /// On a leader, forgets the entries that `node` acknowledged with its lost disk, and starts again as after an
+    /// election.
+    fn reset_progress(&mut self, node: NodeId) {
+        if let Some(progress) = self.state.progress(node) {
+            progress.reset_match();
+            progress.probe(self.log.last().index + 1);
+        }
     }
 }
