@@ -121,7 +121,7 @@ pub(super) fn upgrade(
             check_owner(&owner)?;
         }
 
-        let identity_so_far = replay.result.log.persistent.identity.clone();
+        let identity_so_far = replay.state.identity.clone();
         let converted = upgrade_log(original, identity_so_far);
         let current_text = converted.as_deref().unwrap_or(original);
         replay.read(number, current_text).map_err(|error| corrupt(dir, &error))?;

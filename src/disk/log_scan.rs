@@ -36,16 +36,17 @@ pub(super) enum BaseSource {
     },
 }
 
-/// Parses `bytes`, the contents of `wal.<file>`, and applies its records to `prior_state`, the state from the files
-/// scanned before. The bytes may be arbitrary data. Takes linear time.
+/// Parses `bytes`, the contents of `wal.<file>`, and applies its records to `state`, the state from the files scanned
+/// before. The result's `persistent` stays empty. The bytes may be arbitrary data. Takes linear time.
 pub(super) fn scan_file(
     file: u64,
     bytes: &[u8],
-    prior_state: Persistent,
+    state: &mut Persistent,
     base_source: BaseSource,
 ) -> Result<Scanned, Corruption> {
-    let scanned = Scanned { persistent: prior_state, ..Scanned::default() };
-    let mut scanner = Scanner { file, base_source, bytes, offset: 0, line_number: 1, partial_batch: None, scanned };
+    let scanned = Scanned::default();
+    let mut scanner =
+        Scanner { file, base_source, bytes, state, offset: 0, line_number: 1, partial_batch: None, scanned };
 
     while scanner.offset < bytes.len() {
         if let Err(error) = scanner.scan_line() {
@@ -83,6 +84,7 @@ struct Scanner<'a> {
     file: u64,
     base_source: BaseSource,
     bytes: &'a [u8],
+    state: &'a mut Persistent,
 
     /// The byte offset of the current line.
     offset: usize,
@@ -215,7 +217,7 @@ impl Scanner<'_> {
         }
 
         for record in records {
-            self.scanned.persistent.apply(record)?;
+            self.state.apply(record)?;
         }
         Ok(())
     }
@@ -230,11 +232,10 @@ impl Scanner<'_> {
                 check_base_sum(base, "the snapshot", meta.sum)?;
             }
             BaseSource::EarlierFiles { previous_base } => {
-                let earlier_log = &self.scanned.persistent;
-                if !earlier_log.has(base.last) {
+                if !self.state.has(base.last) {
                     return Ok(false);
                 }
-                let sum = checksum_up_to(earlier_log, previous_base, base.last);
+                let sum = checksum_up_to(self.state, previous_base, base.last);
                 check_base_sum(base, "the previous log file", sum)?;
             }
         }

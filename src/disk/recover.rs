@@ -4,8 +4,11 @@
 //! The log files are `wal.1`, `wal.2` … The last one is the *active* file, which the node appends to. A snapshot
 //! `snapshot.N` replaces all files before `wal.N`.
 //!
-//! A *batch* is a group of records that is written and synced together. A *torn write* is a batch that a crash left
-//! incomplete.
+//! A *batch* is a group of records that is written and synced together. The first batch of a file is its *header*. In
+//! every file but `wal.1`, the second is the *opening batch*. It names the file's *base*, the entry after which the file
+//! continues the log.
+//!
+//! A crash can damage only what the node wrote last. Recovery removes such damage, and fails at any other.
 
 use std::ops::RangeInclusive;
 
@@ -13,7 +16,7 @@ use super::directory::snapshot_name;
 use super::log_scan::{BaseSource, scan_file};
 use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned, wal_name};
 use super::record::Owner;
-use crate::types::SnapshotMeta;
+use crate::types::{Persistent, SnapshotMeta};
 
 /// Describes a file that ends before the records that it must start with.
 const FIRST_RECORDS_MISSING: &str = "the first records are missing";
@@ -21,7 +24,7 @@ const FIRST_RECORDS_MISSING: &str = "the first records are missing";
 /// The state recovered from all log files of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
-    /// The result of scanning the files: the replayed state, and the layout of the active file.
+    /// The replayed state, and the layout of the active file.
     pub log: Scanned,
     /// The number of the snapshot that precedes the log, if any.
     pub snapshot: Option<u64>,
@@ -34,11 +37,32 @@ pub struct Recovered {
     pub discard: Vec<u64>,
 }
 
-/// Replays the log files of a directory one at a time, so that only one needs to be in memory.
-///
-/// The log consists of the newest snapshot, if any, and all log files from its number on. Only the last file may end in
-/// a torn write. If a crash has interrupted the creation of that file, it is discarded, and the previous one becomes
-/// the active file. The exception is `wal.1`, which is never discarded as incomplete.
+/// How much of a log file is usable.
+#[derive(Clone, Copy)]
+enum Condition {
+    Intact,
+    /// The last batch is partly written, or `wal.1` has no header yet. The file is usable up to there.
+    TornWrite,
+    /// The creation of the file was interrupted, so none of it is usable. Holds what is missing.
+    Incomplete(&'static str),
+}
+
+impl Condition {
+    fn of(number: u64, scanned: &Scanned) -> Condition {
+        if number > FIRST_FILE && scanned.last_batch < OPENING_BATCH {
+            Condition::Incomplete(FIRST_RECORDS_MISSING)
+        } else if scanned.unfounded {
+            // The file was written for a leader's snapshot, but the crash came before that snapshot was installed.
+            Condition::Incomplete("its snapshot is missing")
+        } else if scanned.torn.is_some() || scanned.owner.is_none() {
+            Condition::TornWrite
+        } else {
+            Condition::Intact
+        }
+    }
+}
+
+/// Replays the log files from the newest snapshot on, one at a time, so that only one needs to be in memory.
 pub(super) struct Replay {
     /// The newest snapshot, if any. Its number is `first`.
     snapshot_meta: Option<SnapshotMeta>,
@@ -46,8 +70,10 @@ pub(super) struct Replay {
     first: u64,
     /// The number of the last file to replay.
     last: u64,
-    /// The state recovered from the files read so far.
-    pub(super) result: Recovered,
+    /// The term, the vote and the log, after the files read so far.
+    pub(super) state: Persistent,
+    /// The rest of the result so far. [`Replay::finish`] adds `state` to it.
+    result: Recovered,
 }
 
 impl Replay {
@@ -69,7 +95,7 @@ impl Replay {
         // A new directory has no log file yet.
         let last = needed.last().copied().unwrap_or(FIRST_FILE);
         let result = Recovered { snapshot: snapshot_number, discard: replaced, ..Recovered::default() };
-        Ok(Replay { snapshot_meta, first, last, result })
+        Ok(Replay { snapshot_meta, first, last, state: Persistent::default(), result })
     }
 
     /// Returns the numbers of the files to pass to [`Replay::read`], in order.
@@ -82,41 +108,36 @@ impl Replay {
         // The node pads a file with NULs, to reserve room for later writes.
         let bytes = log_text::trim_trailing_nuls(bytes);
 
-        // Every file but `wal.1` continues the log after some entry, its *base*.
+        // The scan checks the file's base against the snapshot, or against the entries of the earlier files.
         let base_source = match self.snapshot_meta {
             Some(meta) if number == self.first => BaseSource::Snapshot(meta),
             _ => BaseSource::EarlierFiles { previous_base: self.result.log.base },
         };
-        let prior_state = std::mem::take(&mut self.result.log.persistent);
-        let scanned = scan_file(number, bytes, prior_state, base_source)?;
+        let scanned = scan_file(number, bytes, &mut self.state, base_source)?;
 
-        // A crash may have come before the installation of the leader's snapshot that the file continues.
-        let is_snapshot_missing = scanned.unfounded;
-        // After its header, every file but `wal.1` has an *opening batch*, with the state that the snapshot lacks.
-        let is_opening_batch_missing = number > FIRST_FILE && scanned.last_batch < OPENING_BATCH;
-        let is_incomplete = is_opening_batch_missing || is_snapshot_missing;
-
-        // A file is synced before the next one is created, so a crash can damage only the last file.
-        let is_header_missing = scanned.last_batch == 0;
-        let is_damaged = is_incomplete || is_header_missing || scanned.torn.is_some();
-        if is_damaged && number < self.last {
-            return Err(not_a_torn_write(number, scanned.torn, &wal_name(number + 1)));
+        let condition = Condition::of(number, &scanned);
+        if let Some(later_file) = self.disproof_of_crash(number, condition) {
+            return Err(not_a_torn_write(number, scanned.torn, &later_file));
         }
-
-        // `wal.1` is never incomplete, so if the first file is, it has a snapshot. But a snapshot gets its final name
-        // only after the opening batch is synced, so a crash cannot explain this either.
-        if is_incomplete && number == self.first {
-            return Err(not_a_torn_write(number, scanned.torn, &snapshot_name(number)));
-        }
-
         self.check_same_owner(number, scanned.owner)?;
 
-        if is_incomplete {
-            self.discard_file(number, scanned);
-        } else {
-            self.accept_file(number, scanned, bytes.len());
+        match condition {
+            Condition::Intact | Condition::TornWrite => self.accept_file(number, scanned, bytes.len()),
+            Condition::Incomplete(missing) => self.discard_file(number, scanned.torn, missing),
         }
         Ok(())
+    }
+
+    /// Returns the name of a file whose existence shows that no crash has caused the damage, if there is one.
+    fn disproof_of_crash(&self, number: u64, condition: Condition) -> Option<String> {
+        match condition {
+            Condition::Intact => None,
+            // A log file is synced before the next one is created.
+            _ if number < self.last => Some(wal_name(number + 1)),
+            // A snapshot gets its final name only after the opening batch of its log file is synced.
+            Condition::Incomplete(_) if self.result.snapshot == Some(number) => Some(snapshot_name(number)),
+            Condition::Incomplete(_) | Condition::TornWrite => None,
+        }
     }
 
     /// Fails if the file `number` has another owner (a node and its data directory) than the previous file.
@@ -131,34 +152,34 @@ impl Replay {
         Ok(())
     }
 
-    /// Marks an incomplete file for removal. The previous file remains the active one.
-    fn discard_file(&mut self, number: u64, scanned: Scanned) {
-        let is_snapshot_missing = scanned.unfounded;
-        let cause = if let Some(error) = scanned.torn {
-            error.to_string()
-        } else if is_snapshot_missing {
-            "its snapshot is missing".to_owned()
-        } else {
-            FIRST_RECORDS_MISSING.to_owned()
+    /// Marks an incomplete file for removal. The scan has applied none of its records, and the previous file remains
+    /// the active one. `torn` is the invalid line, if there is one.
+    fn discard_file(&mut self, number: u64, torn: Option<Corruption>, missing: &str) {
+        let cause = match torn {
+            Some(error) => error.to_string(),
+            None => missing.to_owned(),
         };
         self.result.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
         self.result.discard.push(number);
-
-        // The scan has applied no record of this file, so this is still the state from the earlier files.
-        self.result.log.persistent = scanned.persistent;
     }
 
     /// Makes a file the active one. It may end in a torn write.
-    fn accept_file(&mut self, number: u64, mut scanned: Scanned, file_len: usize) {
-        let torn_write = scanned.torn.take();
-        self.result.torn = torn_write.map(|error| {
+    fn accept_file(&mut self, number: u64, scanned: Scanned, file_len: usize) {
+        if let Some(error) = &scanned.torn {
             let batch = scanned.last_batch + 1;
             let removed_len = file_len - scanned.valid_len;
-            format!("wal.{number}: batch {batch} is incomplete ({error}): removed the last {removed_len} bytes")
-        });
+            self.result.torn = Some(format!(
+                "wal.{number}: batch {batch} is incomplete ({error}): removed the last {removed_len} bytes"
+            ));
+        }
 
-        self.result.log = scanned;
+        self.result.log = Scanned { torn: None, ..scanned };
         self.result.active = number;
+    }
+
+    pub(super) fn finish(mut self) -> Recovered {
+        self.result.log.persistent = self.state;
+        self.result
     }
 }
 

@@ -88,7 +88,9 @@ fn state_after(batches: &[Vec<Record>]) -> Persistent {
 }
 
 pub(super) fn scan(bytes: &[u8]) -> Result<Scanned, Corruption> {
-    scan_file(FIRST_FILE, bytes, Persistent::default(), BaseSource::EarlierFiles { previous_base: None })
+    let mut persistent = Persistent::default();
+    let scanned = scan_file(FIRST_FILE, bytes, &mut persistent, BaseSource::EarlierFiles { previous_base: None })?;
+    Ok(Scanned { persistent, ..scanned })
 }
 
 /// Runs recovery on in-memory snapshots and log files, which are given with their file numbers in any order.
@@ -100,7 +102,7 @@ pub fn recover(snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])]) -> Resu
         let bytes = logs.iter().find(|(n, _)| *n == number).map_or(&[][..], |(_, bytes)| bytes);
         replay.read(number, bytes)?;
     }
-    Ok(replay.result)
+    Ok(replay.finish())
 }
 
 /// Encodes a log file. Also returns the end offset of each batch, starting with the header.
