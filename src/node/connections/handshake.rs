@@ -66,8 +66,16 @@ pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Res
     if let Some(text) = hello.cluster_mismatch(&own_hello) {
         return Err(HelloRefusal::new(ErrorCode::OtherIdentity, text));
     }
-    if let Some(other) = link.conflicting_process(&hello) {
-        return Err(HelloRefusal::second_process(&hello, conn.address, &other));
+
+    // This node is connected to a process that runs as the same peer, but with another disk.
+    if let Some(other) = link.outbound()
+        && other.hello.disk.id != hello.disk.id
+    {
+        if other.is_recent() {
+            return Err(HelloRefusal::second_process(&hello, conn.address, &other));
+        }
+        // An old connection proves nothing, because its process may have exited. Make the sender reconnect.
+        link.announce_peer();
     }
 
     let reply = hello_line(&own_hello);

@@ -13,7 +13,8 @@ use crate::node::clock::Clock;
 use crate::node::event_log::EventLog;
 use crate::node::inbox::Incoming;
 use crate::node::peers::faults::LinkFaults;
-use crate::node::peers::link::{Link, MIN_CONNECTION_AGE, Outbound, OutboxItem};
+use crate::node::peers::link::{Link, MIN_CONNECTION_AGE, Outbound};
+use crate::node::peers::outbox::OutboxItem;
 use crate::node::queue::Queue;
 use crate::node::shared::Shared;
 use crate::raft::ready::Input;
@@ -38,8 +39,8 @@ fn node_with_peer() -> Arc<Shared> {
     let address = stream.peer_addr().unwrap();
     let link = Link::new(NodeId(2), &address.to_string(), own_hello);
     // Only a recent connection proves that a second process is running. This one stays recent on a slow machine.
-    let since = Instant::now() + Duration::from_secs(3600);
-    link.set_outbound(Some(Outbound { stream, hello: peer_hello, address, since }));
+    let opened_at = Instant::now() + Duration::from_secs(3600);
+    link.set_outbound(Some(Outbound { stream, hello: peer_hello, address, opened_at }));
 
     let clock = Clock::start();
     Arc::new(Shared {
@@ -118,8 +119,8 @@ fn old_connection_to_another_disk_is_replaced_instead_of_blocking_the_peer() {
     // With this newer inbound connection, only the handshake can wake the sender.
     link.peer_connected(2, &stream);
     link.outbox.discard(|_| true);
-    let since = Instant::now() - 2 * MIN_CONNECTION_AGE;
-    link.set_outbound(Some(Outbound { stream, hello: decode_hello(FIRST_HELLO).unwrap(), address, since }));
+    let opened_at = Instant::now() - 2 * MIN_CONNECTION_AGE;
+    link.set_outbound(Some(Outbound { stream, hello: decode_hello(FIRST_HELLO).unwrap(), address, opened_at }));
 
     let reports = serve(&node, 1, address, &format!("{OTHER_DISK}\n"));
 

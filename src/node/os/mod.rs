@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::inbox::{Incoming, ReplyTo};
+use super::peers::outbox::Payload;
 use super::queue::Queue;
 use super::raft_loop::io::{Disk, Io, LogSize, Network, Output, Replies, Snapshots, Time};
 use super::replies::reply::Reply;
@@ -241,7 +242,7 @@ impl Snapshots for Os {
     fn send_chunk(&mut self, chunk: SendChunk) {
         let Some(link) = self.node.links.get(&chunk.to) else { return };
         let Some(file) = &self.snapshot else { return };
-        link.send_chunk(file.clone(), chunk);
+        link.enqueue(Payload::Chunk { file: file.clone(), chunk });
     }
 
     fn store_chunk(&mut self, chunk: StoreChunk) {

@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 use super::delayed::DelayQueue;
 use super::faults::LinkFaults;
 use super::handshake::disconnect_reason;
-use super::link::{Link, MIN_CONNECTION_AGE, OutboxItem, hello_line};
+use super::link::{Link, MIN_CONNECTION_AGE, hello_line};
+use super::outbox::{OutboxItem, Outgoing, Payload};
 use crate::disk::SnapshotFile;
 use crate::event::Reason;
 use crate::node::gate::PauseGate;
@@ -41,8 +42,9 @@ pub(super) struct SendLoop<'a> {
     pub stream: &'a TcpStream,
     /// The ID of the peer's data directory, as the peer stated it in the handshake.
     pub peer_disk: DiskId,
-    /// The newest readmission of this node that a hello on this connection may have announced (see `link`).
-    pub announced_since: EntryId,
+    /// A node that has lost its data is ignored until a log entry *readmits* it, and then names that entry in its hello.
+    /// This is the entry in the newest hello on this connection, or zero. Only `add_to_batch` reads it.
+    pub announced_readmission: EntryId,
     pub connected_at: Instant,
     /// Encoded messages that have not been written yet.
     pub batch: String,
@@ -121,8 +123,8 @@ impl SendLoop<'_> {
     /// Handles one item of the outbox. Returns an error if this node abandons the connection.
     fn handle_item(&mut self, item: OutboxItem, faults: LinkFaults) -> Result<(), Reason> {
         match item {
-            OutboxItem::Message { .. } | OutboxItem::Chunk { .. } => self.send(item, faults),
-            OutboxItem::Bytes(bytes) => {
+            OutboxItem::Send(message) => self.send(message, faults),
+            OutboxItem::Rest(bytes) => {
                 // Write the batch first, to keep the order.
                 self.flush()?;
                 self.write(&bytes)?;
@@ -131,7 +133,7 @@ impl SendLoop<'_> {
             OutboxItem::HelloChanged => {
                 let hello = self.link.hello();
                 self.batch.push_str(&hello_line(&hello));
-                self.announced_since = hello.disk.since;
+                self.announced_readmission = hello.disk.since;
             }
 
             // This is late news about an earlier connection. `run` has checked for the current one.
@@ -165,10 +167,10 @@ impl SendLoop<'_> {
     }
 
     /// Adds a message to the batch, unless a fault drops or delays it.
-    fn send(&mut self, message: OutboxItem, faults: LinkFaults) {
+    fn send(&mut self, message: Outgoing, faults: LinkFaults) {
         if self.should_drop_message(faults) {
             // As in a real network, a lost request looks like a request that the peer has not answered.
-            if message.expects_reply() {
+            if message.is_request() {
                 self.link.start_reply_timer();
             }
             return;
@@ -193,26 +195,24 @@ impl SendLoop<'_> {
     }
 
     /// Adds a message that was delayed or held to the batch. A cut drops these messages too.
-    fn release(&mut self, message: OutboxItem, faults: LinkFaults) {
+    fn release(&mut self, message: Outgoing, faults: LinkFaults) {
         if !faults.outbound_cut {
             self.add_to_batch(message);
         }
     }
 
-    fn add_to_batch(&mut self, item: OutboxItem) {
-        match item {
-            // Drop a message from before this node's readmission if the new hello has overtaken it. That happens if the
-            // message has waited for a connection, or because of a fault.
-            OutboxItem::Message { since, .. } | OutboxItem::Chunk { since, .. } if since < self.announced_since => {}
+    fn add_to_batch(&mut self, message: Outgoing) {
+        // After a readmission, the peer trusts all that follows the new hello. So drop an older message that the hello
+        // has overtaken, during a reconnect or a fault. It may be a vote that this node granted with an empty log.
+        if message.readmission < self.announced_readmission {
+            return;
+        }
 
-            OutboxItem::Message { message, request_disk, .. } => {
+        match message.payload {
+            Payload::Message { message, request_disk } => {
                 self.link.encode_into(&mut self.batch, &message, request_disk, self.peer_disk);
             }
-            OutboxItem::Chunk { file, chunk, .. } => self.add_chunk_to_batch(&file, chunk),
-
-            // These are not messages, and are never delayed.
-            OutboxItem::Bytes(_) | OutboxItem::Closed(_) | OutboxItem::PeerSaidHello => {}
-            OutboxItem::HelloChanged | OutboxItem::FaultsChanged | OutboxItem::HoldAction(_) => {}
+            Payload::Chunk { file, chunk } => self.add_chunk_to_batch(&file, chunk),
         }
     }
 

@@ -7,7 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::faults::LinkFaults;
-use super::link::{Link, MIN_CONNECTION_AGE, OutboxItem, hello_line};
+use super::link::{Link, MIN_CONNECTION_AGE, hello_line};
+use super::outbox::{OutboxItem, Outgoing, Payload};
 use super::sender::Sender;
 use crate::node::gate::PauseGate;
 use crate::node::inbox::{Inbox, Incoming};
@@ -123,6 +124,12 @@ pub fn append_entries(term: u64, text: &str) -> Message {
     let entries = vec![Entry { id: EntryId::new(1, 1), command: Command::Append { session: None, text: text.into() } }];
     let body = Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat: false, round: 0, entries, sum: None };
     Message { term, body }
+}
+
+/// Returns a queued message with a string of `length` bytes.
+pub fn outgoing_text(length: usize) -> Outgoing {
+    let payload = Payload::Message { message: append_entries(1, &"x".repeat(length)), request_disk: None };
+    Outgoing { payload, readmission: EntryId::ZERO }
 }
 
 pub fn vote(term: u64) -> Message {
