@@ -26,7 +26,7 @@ fn cut_to_peer() -> Fault {
 }
 
 fn is_timer_running(peer: &MockPeer) -> bool {
-    !peer.link.reply_timer_elapsed().is_zero()
+    !peer.link.reply_timer.elapsed().is_zero()
 }
 
 #[track_caller]

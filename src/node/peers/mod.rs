@@ -15,6 +15,7 @@ pub mod link;
 pub mod outbox;
 #[cfg(test)]
 mod reconnect_tests;
+mod reply_timer;
 mod send_loop;
 pub mod sender;
 #[cfg(test)]

@@ -1,12 +1,9 @@
 //! The inner loop of a peer's sender thread (see `sender`). It takes messages from the peer's *outbox*, the queue that
 //! the raft loop fills, and writes them to one connection until that connection ends.
 //!
-//! The *reply timer* detects a dead connection. A request starts it, and any message from the peer stops it. If it
-//! reaches `reply_timeout`, this node abandons the connection.
-//!
-//! The loop also reads snapshot chunks, and applies injected faults that drop, delay or hold back messages.
-//!
-//! While this loop is idle, the raft loop writes short messages directly to save a wake-up (see `link`).
+//! A message passes three stages: the injected faults, which may drop or delay it; the *batch*, a buffer of encoded
+//! messages; and the socket. The loop abandons the connection if a write fails, if the peer has left a request
+//! unanswered for too long (see `reply_timer`), or if the peer may have restarted.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -54,35 +51,22 @@ impl SendLoop<'_> {
     /// Sends queued messages. Returns `Ok` when the peer closes the connection, or an error if this node abandons it.
     pub fn run(mut self) -> Result<(), Reason> {
         let mut items = Vec::new();
-        self.link.stop_reply_timer();
-
         loop {
-            // While a fault holds back the requests (and perhaps the replies), the peer's silence must not time out.
-            if self.link.faults().is_held_but_not_cut() {
-                self.link.stop_reply_timer();
-            }
-
-            let deadline = self.next_deadline();
-            self.link.outbox.take_all(&mut items, Some(deadline));
-            self.gate.wait_if_paused();
-            self.check_reply_timeout()?;
+            self.wait_for_work(&mut items)?;
 
             let faults = self.link.faults();
             for item in items.drain(..) {
-                if self.ends_this_connection(&item) {
+                // Compare the addresses, because the news may be about an earlier connection.
+                if let OutboxItem::Closed(closed) = &item
+                    && std::ptr::eq(closed.as_ref(), self.stream)
+                {
                     return Ok(());
                 }
+
                 self.handle_item(item, faults)?;
                 if self.batch.len() >= SEND_BATCH_BYTES {
                     self.flush()?;
                 }
-            }
-
-            // A *cut* is a fault that drops all messages in a direction. If both directions are cut, the connection
-            // must close even if no request is in flight, so let the reply timer run out. If a message from just before
-            // the cut stops the timer, the next iteration starts it again.
-            if faults.is_cut() {
-                self.link.start_reply_timer();
             }
 
             while let Some(message) = self.delayed.pop_due(Instant::now(), faults) {
@@ -92,32 +76,25 @@ impl SendLoop<'_> {
         }
     }
 
-    /// Returns when the reply timeout expires or the next delayed message is due, whichever comes first.
-    fn next_deadline(&self) -> Instant {
-        let now = Instant::now();
-        let time_left_for_reply = self.reply_timeout.saturating_sub(self.link.reply_timer_elapsed());
-        let reply_deadline = now + time_left_for_reply;
+    /// Waits until the outbox has items, and moves them to `items`, or until a delayed message is due. Fails if the
+    /// reply timer has expired.
+    fn wait_for_work(&self, items: &mut Vec<OutboxItem>) -> Result<(), Reason> {
+        let faults = self.link.faults();
+        let timer = &self.link.reply_timer;
+        timer.apply_faults(faults);
 
-        match self.delayed.next_due(self.link.faults()) {
-            Some(message_due) => message_due.min(reply_deadline),
-            None => reply_deadline,
+        let mut deadline = Instant::now() + self.reply_timeout.saturating_sub(timer.elapsed());
+        if let Some(message_due) = self.delayed.next_due(faults) {
+            deadline = deadline.min(message_due);
         }
-    }
+        self.link.outbox.take_all(items, Some(deadline));
+        self.gate.wait_if_paused();
 
-    fn check_reply_timeout(&self) -> Result<(), Reason> {
-        let unanswered_for = self.link.reply_timer_elapsed();
+        let unanswered_for = timer.elapsed();
         if unanswered_for >= self.reply_timeout {
-            let reason = format!("no answer for {:.1} s", unanswered_for.as_secs_f64());
-            return Err(reason.into());
+            return Err(format!("no answer for {:.1} s", unanswered_for.as_secs_f64()).into());
         }
         Ok(())
-    }
-
-    /// Returns whether `item` reports that the peer has closed this connection, and not an earlier one.
-    fn ends_this_connection(&self, item: &OutboxItem) -> bool {
-        let OutboxItem::Closed(closed_stream) = item else { return false };
-        // `ptr::eq` tests whether both references point to the same `TcpStream`.
-        std::ptr::eq(closed_stream.as_ref(), self.stream)
     }
 
     /// Handles one item of the outbox. Returns an error if this node abandons the connection.
@@ -136,26 +113,15 @@ impl SendLoop<'_> {
                 self.announced_readmission = hello.disk.since;
             }
 
-            // This is late news about an earlier connection. `run` has checked for the current one.
+            // `run` has checked that this is about an earlier connection.
             OutboxItem::Closed(_) => {}
             OutboxItem::PeerSaidHello => {
-                // The peer has opened a new connection and may have restarted, so reconnect too. There are two
-                // exceptions. If this connection is new as well, the two nodes would keep making each other reconnect.
-                // And if a fault holds messages, the peer has reconnected only because this node is silent, and
-                // reconnecting would lose the held messages.
-                let is_old_enough = self.connected_at.elapsed() > MIN_CONNECTION_AGE;
-                if is_old_enough && !faults.is_held_but_not_cut() {
+                if self.may_have_restarted(faults) {
                     return Err(Reason::ConnectedAgain);
                 }
             }
 
-            OutboxItem::FaultsChanged => {
-                // The previous faults may explain the peer's silence. The timer must run out only if both directions
-                // are cut.
-                if !faults.is_cut() {
-                    self.link.stop_reply_timer();
-                }
-            }
+            OutboxItem::FaultsChanged => self.link.reply_timer.on_faults_changed(faults),
             OutboxItem::HoldAction(command) => {
                 let released = self.delayed.apply(command);
                 for message in released {
@@ -166,12 +132,24 @@ impl SendLoop<'_> {
         Ok(())
     }
 
-    /// Adds a message to the batch, unless a fault drops or delays it.
+    /// The peer has opened a new connection to this node. Returns whether the reason may be a restart.
+    fn may_have_restarted(&self, faults: LinkFaults) -> bool {
+        // If this connection is new too, the peer has only reacted to it. The two would keep reconnecting in turn.
+        let is_old = self.connected_at.elapsed() > MIN_CONNECTION_AGE;
+        // While messages are held, the peer reconnects because this node is silent. Reconnecting would lose them.
+        is_old && !faults.is_held_but_not_cut()
+    }
+}
+
+// The injected faults. Without any, `send` only calls `add_to_batch`.
+impl SendLoop<'_> {
     fn send(&mut self, message: Outgoing, faults: LinkFaults) {
-        if self.should_drop_message(faults) {
+        // `loss` is a percentage.
+        let is_dropped = faults.outbound_cut || self.random.below(100) < u64::from(faults.loss);
+        if is_dropped {
             // As in a real network, a lost request looks like a request that the peer has not answered.
             if message.is_request() {
-                self.link.start_reply_timer();
+                self.link.reply_timer.start();
             }
             return;
         }
@@ -185,22 +163,17 @@ impl SendLoop<'_> {
         }
     }
 
-    /// Decides whether a fault drops the next message. With a `loss` fault, this is a random choice.
-    fn should_drop_message(&mut self, faults: LinkFaults) -> bool {
-        if faults.outbound_cut {
-            return true;
-        }
-        let loss_percent = u64::from(faults.loss);
-        loss_percent > 0 && self.random.below(100) < loss_percent
-    }
-
-    /// Adds a message that was delayed or held to the batch. A cut drops these messages too.
+    /// Sends a message that was delayed or held, unless the link has been cut since.
     fn release(&mut self, message: Outgoing, faults: LinkFaults) {
         if !faults.outbound_cut {
             self.add_to_batch(message);
         }
     }
+}
 
+// The batch and the socket.
+impl SendLoop<'_> {
+    /// Encodes a message into the batch. If it is a request, `encode_into` also starts the reply timer.
     fn add_to_batch(&mut self, message: Outgoing) {
         // After a readmission, the peer trusts all that follows the new hello. So drop an older message that the hello
         // has overtaken, during a reconnect or a fault. It may be a vote that this node granted with an empty log.
