@@ -34,6 +34,8 @@ pub(super) struct Link<C> {
     pub(super) status: NodeStatus,
     /// Whether the last request was a linearizable read.
     pub(super) is_linearizable_read: bool,
+    /// When the node last sent data on this connection, or the client started to wait for it, whichever is later.
+    pub(super) silent_since: Duration,
     /// Whether part of a reply has arrived.
     pub(super) is_receiving: bool,
     /// The number of probes that have found the node healthy since it last sent data on this connection.
@@ -44,16 +46,22 @@ pub(super) struct Link<C> {
 
 impl<C> Link<C> {
     /// Reuses the connection of a successful probe.
-    pub(super) fn new(endpoint_index: usize, probed: Probed<C>) -> Link<C> {
+    pub(super) fn new(endpoint_index: usize, probed: Probed<C>, now: Duration) -> Link<C> {
         Link {
             connection: probed.connection,
             endpoint_index,
             last_index_when_healthy: probed.status.last.index,
             status: probed.status,
             is_linearizable_read: false,
+            silent_since: now,
             is_receiving: false,
             healthy_probes: 0,
         }
+    }
+
+    /// Returns the time from which the node's silence calls for probes.
+    pub(super) fn overdue_at(&self) -> Duration {
+        self.silent_since + CHECK_INTERVAL
     }
 
     /// Records a successful probe of the connected node.

@@ -78,6 +78,8 @@ pub struct Route<C> {
     listed_ids: Vec<NodeId>,
     /// `None` while the client searches for a node.
     link: Option<Link<C>>,
+    /// When the latest search has started.
+    search_started_at: Duration,
     /// How slow the recent attempts were: the most probes that found the node healthy while one reply was pending.
     /// After a slow attempt, the client waits longer before it considers the link broken.
     peak_healthy_probes: u32,
@@ -86,8 +88,6 @@ pub struct Route<C> {
     timeout: Duration,
     /// The time from which `timeout` counts: that of [`Route::begin`], moved forward by any time that does not count.
     started_at: Duration,
-    /// The time at which the client last received data, connected, or started to search for a node.
-    quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
 }
@@ -101,10 +101,10 @@ impl<C> Route<C> {
             endpoints: Endpoints::new(cluster),
             listed_ids: cluster.members().map(|(node, _)| node).collect(),
             link: None,
+            search_started_at: now,
             peak_healthy_probes: 0,
             timeout,
             started_at: now,
-            quiet_since: now,
             last_tick: now,
         }
     }
@@ -112,9 +112,17 @@ impl<C> Route<C> {
     /// Restarts the timeout. Call it when a new request starts, or one has succeeded.
     pub fn begin(&mut self, now: Duration) {
         self.started_at = now;
-        self.quiet_since = now;
-        self.endpoints.forget_probes();
         self.endpoints.forget_problems();
+        self.restart_waiting(now);
+    }
+
+    /// Makes the earlier probes, and the time that the search or the silence of the link has taken, no longer count.
+    fn restart_waiting(&mut self, now: Duration) {
+        self.endpoints.forget_probes();
+        match &mut self.link {
+            Some(link) => link.silent_since = now,
+            None => self.search_started_at = now,
+        }
     }
 
     /// Returns the next action for the caller to perform.
@@ -154,8 +162,7 @@ impl<C> Route<C> {
         let Some(probed) = self.endpoints.take_probed(endpoint_index) else { return };
         self.endpoints.forget_probes();
 
-        self.link = Some(Link::new(endpoint_index, probed));
-        self.quiet_since = now;
+        self.link = Some(Link::new(endpoint_index, probed, now));
         exchange.reconnected();
     }
 
@@ -163,7 +170,7 @@ impl<C> Route<C> {
     /// timeout, to leave time for the request itself.
     fn selection_deadline(&self) -> Duration {
         let wait = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
-        self.quiet_since + wait.min(self.timeout / 2)
+        self.search_started_at + wait.min(self.timeout / 2)
     }
 
     /// Returns whether to give up the search for a node before the timeout.
@@ -180,13 +187,10 @@ impl<C> Route<C> {
 
     fn probe_due_at(&self, endpoint_index: usize) -> Duration {
         let schedule = &self.endpoints.all[endpoint_index].probe_schedule;
-        if self.link.is_none() {
-            return schedule.next_due_at(SEARCH_INTERVAL).max(self.earliest_search_probe(endpoint_index));
+        match &self.link {
+            Some(link) => schedule.next_due_at(CHECK_INTERVAL).max(link.overdue_at()),
+            None => schedule.next_due_at(SEARCH_INTERVAL).max(self.earliest_search_probe(endpoint_index)),
         }
-
-        // No probes are needed while the connected node keeps sending data.
-        let not_before = self.quiet_since + CHECK_INTERVAL;
-        schedule.next_due_at(CHECK_INTERVAL).max(not_before)
     }
 
     /// A request for one node first probes only its listed address. The other probes are rarely needed, and that of a
@@ -236,11 +240,11 @@ impl<C> Route<C> {
         let postponed_start = (self.started_at + gap).max(earliest_start);
         self.started_at = postponed_start.min(now);
 
-        self.quiet_since = now;
-        self.endpoints.forget_probes();
+        self.restart_waiting(now);
     }
 
-    /// Closes the link. From now on, [`Target::Anybody`] selects the node that has applied the most entries.
+    /// Closes the link. From now on, [`Target::Anybody`] selects the node that has applied the most entries. Call
+    /// [`Route::begin`] next.
     #[doc(hidden)]
     pub fn prefer_freshest(&mut self) {
         self.link = None;
@@ -254,9 +258,7 @@ impl<C> Route<C> {
     pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
         let Some(probed_index) = self.endpoints.record_probe_result(now, probe, result) else { return };
         let Some(link) = &self.link else { return };
-
-        let has_recent_data = now < self.quiet_since + CHECK_INTERVAL;
-        if has_recent_data {
+        if now < link.overdue_at() {
             return;
         }
 
@@ -326,14 +328,20 @@ impl<C> Route<C> {
         can_serve && !candidate.was_slow && !is_syncing
     }
 
-    /// Closes the link because of a probe result. Unlike [`Route::disconnect`], keeps the probe results: one of them
-    /// may hold the connection to the next node.
+    /// Closes the link because of a probe result. The probe results are kept: one of them may hold the connection to the
+    /// next node.
     fn leave_node(&mut self, now: Duration, reason: NoAnswer) {
-        let Some(link) = self.link.take() else { return };
+        if let Some(link) = self.close_link(now, reason) {
+            self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
+        }
+    }
 
-        self.endpoints.all[link.endpoint_index].problem = Some(reason);
-        self.quiet_since = now;
-        self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
+    /// Records why the connected node has not served the request, and starts a search. Returns the closed link.
+    fn close_link(&mut self, now: Duration, reason: NoAnswer) -> Option<Link<C>> {
+        let link = self.link.take()?;
+        self.endpoints.all[link.endpoint_index].set_problem(reason);
+        self.search_started_at = now;
+        Some(link)
     }
 }
 
@@ -367,17 +375,17 @@ impl<C> Route<C> {
     /// Records that some bytes of a reply have arrived.
     #[doc(hidden)]
     pub fn on_data(&mut self, now: Duration) {
-        if let Some(link) = &mut self.link {
-            self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
-            link.healthy_probes = 0;
+        let Some(link) = &mut self.link else { return };
 
-            if link.is_receiving {
-                // The time between two parts of a reply does not count towards the timeout.
-                self.started_at += now.saturating_sub(self.quiet_since);
-            }
-            link.is_receiving = true;
+        self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
+        link.healthy_probes = 0;
+
+        if link.is_receiving {
+            // The time between two parts of a reply does not count towards the timeout.
+            self.started_at += now.saturating_sub(link.silent_since);
         }
-        self.quiet_since = now;
+        link.is_receiving = true;
+        link.silent_since = now;
     }
 
     /// Records that the connected node is busy or not ready, so that the next search prefers other nodes.
@@ -423,11 +431,11 @@ impl<C> Route<C> {
                 format!("says that {leader} is the leader").into()
             }
 
-            // If the request needs this leader, its "busy" goes to the next arm, which keeps the line as it is for
-            // `is_busy_leader`.
-            Answer::Error { code: ErrorCode::Busy, text } if !self.waits_for_leader() => {
-                format!("is busy: {text}").into()
+            Answer::Error { code: ErrorCode::Busy, .. } if self.waits_for_leader() => {
+                self.on_busy_leader(now, answer);
+                return Ok(());
             }
+            Answer::Error { code: ErrorCode::Busy, text } => format!("is busy: {text}").into(),
             _ if is_temporary_failure(answer) => answer.into(),
             Answer::Error { .. } => return Err(format!("answered: {answer}")),
 
@@ -439,13 +447,20 @@ impl<C> Route<C> {
         Ok(())
     }
 
-    /// Closes the link. The next step searches for a node again.
-    pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
-        let Some(link) = self.link.take() else { return };
+    /// Like [`Route::disconnect`], but remembers that the request is waiting for a leader that is busy.
+    fn on_busy_leader(&mut self, now: Duration, answer: &Answer) {
+        if let Some(link) = self.close_link(now, answer.into()) {
+            self.endpoints.all[link.endpoint_index].is_busy_leader = true;
+            self.endpoints.forget_probes();
+        }
+    }
 
-        self.endpoints.all[link.endpoint_index].problem = Some(reason);
-        self.endpoints.forget_probes();
-        self.quiet_since = now;
+    /// Closes the link. The next step searches for a node again, with new probes.
+    pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
+        if self.link.is_some() {
+            self.close_link(now, reason);
+            self.endpoints.forget_probes();
+        }
     }
 }
 
@@ -494,21 +509,15 @@ impl<C> Route<C> {
 
     /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.
     pub fn is_answering(&self, now: Duration) -> bool {
-        self.link.is_some() && now < self.quiet_since + 2 * CHECK_INTERVAL
+        self.link.as_ref().is_some_and(|link| now < link.silent_since + 2 * CHECK_INTERVAL)
     }
 
     /// Returns whether the endpoint is a leader that has answered "busy", and has not gone silent on a later attempt.
     #[doc(hidden)]
     pub fn is_busy_leader(&self, endpoint: &Endpoint<C>) -> bool {
         let is_connected = self.address() == Some(&endpoint.address);
-        if is_connected && !self.is_answering(self.last_tick) {
-            return false;
-        }
-
-        // `NoAnswerKind` has no variant for "busy", and a new one would break users of the library. So check the text:
-        // `retry_or_fail` stores the line `error busy …` unchanged only if the request needed that node as the leader.
-        let Some(problem) = &endpoint.problem else { return false };
-        matches!(Answer::decode(&problem.words), Ok(Answer::Error { code: ErrorCode::Busy, .. }))
+        let has_gone_silent = is_connected && !self.is_answering(self.last_tick);
+        endpoint.is_busy_leader && !has_gone_silent
     }
 
     /// Returns the node whose slow disk is delaying the request, if any.
