@@ -12,12 +12,13 @@
 //! On each new connection it resends all unanswered changes, in order and with the same sequence numbers. The *store*,
 //! the nodes' state machine, applies each number once, and answers a duplicate from its reply cache.
 //!
-//! The store rejects a session that it has evicted. It also does so after the cluster's data was replaced or restored
-//! from a backup. Retrying cannot fix that. Like Kafka's idempotent producer (KIP-360), the client then continues in a
-//! new session only if
+//! # A rejected session
 //!
-//! - it is certain that no unanswered change was applied, and
-//! - the cluster still has the client's last committed change. The *loss check*, a read, finds that out.
+//! The store rejects a session that it has evicted. It also does so after the cluster's data was replaced or restored
+//! from a backup. Like Kafka's idempotent producer (KIP-360), the client then continues in a new session only if
+//!
+//! - it is certain that no unanswered change was applied, which `on_session_rejected` decides, and
+//! - the cluster still has the client's last committed change, which a read then finds out: the *loss check*.
 //!
 //! The client notices a restore only when it sends its next change, so not at all if it has no further changes.
 
@@ -41,13 +42,12 @@ const EXPIRED_MESSAGE: &str = "the session had expired";
 /// The unanswered changes of one session.
 #[derive(Default)]
 pub struct Changes {
-    /// The session id and the sequence number of the oldest pending change, or `None` if no session is open.
-    session: Option<Session>,
+    session: SessionState,
     /// The unanswered changes, oldest first. Replies arrive in the same order.
     pending: VecDeque<Pending>,
-    /// Set if this process has resumed the session of an earlier one, such as an interrupted command. That process may
-    /// have sent the changes before this sequence number.
-    maybe_sent_before_seq: Option<u64>,
+    /// An earlier process, such as an interrupted command, may have sent the changes before this sequence number. It is
+    /// 0 unless this process has resumed that one's session.
+    maybe_sent_before_seq: u64,
 
     // Detecting lost writes.
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
@@ -57,10 +57,22 @@ pub struct Changes {
     has_lost_writes: bool,
 
     // The state of the current connection, which `reconnected` resets.
-    /// The number of unanswered requests: either the request for a session, or the first so many of `pending`.
+    /// The number of requests that were sent and are not answered yet, apart from the loss check.
     in_flight: usize,
     /// The running check whether the cluster still has `last_committed`. No change is sent until it has passed.
     loss_check: Option<LossCheck>,
+}
+
+#[derive(Clone, Copy, Default)]
+enum SessionState {
+    /// A new session must be opened. No earlier one has applied a pending change.
+    #[default]
+    Needed,
+    /// Holds the session id, and the sequence number of the oldest pending change.
+    Open(Session),
+    /// The store has rejected the session, and may have applied the oldest change before. That change will fail, as
+    /// soon as the loss check has shown which error to give.
+    Expired,
 }
 
 struct Pending {
@@ -92,7 +104,7 @@ pub enum Outcome {
 impl Changes {
     /// Resumes an existing session at `next`. An earlier client process may already have sent any of the changes.
     pub fn resume(next: Session) -> Changes {
-        Changes { session: Some(next), maybe_sent_before_seq: Some(u64::MAX), ..Changes::default() }
+        Changes { session: SessionState::Open(next), maybe_sent_before_seq: u64::MAX, ..Changes::default() }
     }
 
     /// Resumes the session of an earlier client process that had the same input. `expected` has the sequence number
@@ -108,7 +120,7 @@ impl Changes {
         let mut changes = Changes::resume(Session { client: expected.client, seq: FIRST_SEQ + skipped_count });
 
         // The earlier process was at most one window ahead of the store.
-        changes.maybe_sent_before_seq = Some(expected.seq.saturating_add(WINDOW as u64));
+        changes.maybe_sent_before_seq = expected.seq.saturating_add(WINDOW as u64);
         (changes, skipped_count)
     }
 
@@ -126,11 +138,9 @@ impl Changes {
 
     /// Returns whether an earlier client process may have sent the change that is pushed next.
     fn earlier_process_may_have_sent_next(&self) -> bool {
-        let Some(session) = self.session else { return false };
-        let Some(limit) = self.maybe_sent_before_seq else { return false };
-
-        let next_seq = session.seq + self.pending.len() as u64;
-        next_seq < limit
+        let SessionState::Open(oldest) = self.session else { return false };
+        let next_seq = oldest.seq + self.pending.len() as u64;
+        next_seq < self.maybe_sent_before_seq
     }
 
     /// Returns whether the cluster has lost a committed change.
@@ -165,7 +175,7 @@ impl Exchange for Changes {
 
         // In a session that has committed a change, the store detects a loss by the gap in the sequence numbers. A new
         // session has no earlier numbers, so the client must check with a read.
-        let session_has_commits = self.session.is_some_and(|session| session.seq != FIRST_SEQ);
+        let session_has_commits = matches!(self.session, SessionState::Open(oldest) if oldest.seq != FIRST_SEQ);
         if !session_has_commits && let Some(last_committed) = &self.last_committed {
             self.loss_check = Some(LossCheck::new(last_committed.clone()));
         }
@@ -178,8 +188,8 @@ impl Exchange for Changes {
         }
 
         match self.session {
-            None => self.request_session(),
-            Some(session) => self.request_unsent_changes(session),
+            SessionState::Open(oldest) => self.request_unsent_changes(oldest),
+            _ => self.request_session(),
         }
     }
 
@@ -193,10 +203,10 @@ impl Exchange for Changes {
         if let Some(loss_check) = &mut self.loss_check {
             let progress = loss_check.heard(answer);
             progress.and_then(|is_lost| self.on_loss_check_done(is_lost))
-        } else if self.session.is_none() {
-            self.on_session_reply(answer)
-        } else {
+        } else if let SessionState::Open(_) = self.session {
             self.on_change_reply(answer)
+        } else {
+            self.on_session_reply(answer)
         }
     }
 
@@ -217,7 +227,7 @@ impl Changes {
     }
 
     /// Returns a request for each pending change that is not yet in flight on this connection, and marks it as sent.
-    fn request_unsent_changes(&mut self, session: Session) -> Vec<Request> {
+    fn request_unsent_changes(&mut self, oldest: Session) -> Vec<Request> {
         let unsent_positions = self.in_flight..self.pending.len();
         self.in_flight = self.pending.len();
 
@@ -226,8 +236,8 @@ impl Changes {
             let pending = &mut self.pending[position];
             pending.live_copies += 1;
 
-            let seq = session.seq + position as u64;
-            requests.push(pending.change.request(Some(Session { client: session.client, seq })));
+            let seq = oldest.seq + position as u64;
+            requests.push(pending.change.request(Some(Session { seq, ..oldest })));
         }
         requests
     }
@@ -235,25 +245,10 @@ impl Changes {
 
 // The steps of `heard`, which has checked that `pending` is not empty.
 impl Changes {
-    fn on_loss_check_done(&mut self, is_lost: bool) -> ReplyProgress<Outcome> {
-        if is_lost {
-            return self.fail_because_of_loss();
-        }
-
-        // If the expired session may have applied the oldest change, a new session could apply it a second time.
-        let has_session_expired = self.session.is_none();
-        if has_session_expired && self.may_be_committed() {
-            return self.fail_oldest(EXPIRED_MESSAGE.to_string());
-        }
-
-        self.loss_check = None;
-        ReplyProgress::More
-    }
-
     fn on_session_reply(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
         let Answer::Session(client) = answer else { return ReplyProgress::Unexpected(answer) };
 
-        self.session = Some(Session { client, seq: FIRST_SEQ });
+        self.session = SessionState::Open(Session { client, seq: FIRST_SEQ });
         self.in_flight = 0;
         ReplyProgress::Done(Outcome::SessionOpened(client))
     }
@@ -304,35 +299,50 @@ impl Changes {
 
     /// Removes the oldest pending change after its final reply, and advances to the next sequence number.
     fn remove_oldest(&mut self) -> Change {
-        if let Some(session) = &mut self.session {
-            session.seq += 1;
+        if let SessionState::Open(oldest) = &mut self.session {
+            oldest.seq += 1;
         }
         self.in_flight -= 1;
 
-        let oldest = self.pending.pop_front().expect("a change is pending");
-        oldest.change
+        self.pending.pop_front().expect("a change is pending").change
     }
+}
 
-    /// Handles the reply that the session cannot be used any more. This also happens in a healthy cluster: the store
-    /// evicts idle sessions once it has about a thousand, and a lagging node can reject a new one.
-    ///
-    /// If the rejected request was the only copy of the oldest change, the pending changes move to a new session.
-    /// Otherwise an earlier copy may have been applied, so the change must fail.
+// A rejected session.
+impl Changes {
+    /// Decides whether the pending changes move to a new session, or the oldest one fails. This also happens in a
+    /// healthy cluster: the store evicts idle sessions once it has about a thousand, and a lagging node can reject a new
+    /// one.
     fn on_session_rejected(&mut self, message: String) -> ReplyProgress<Outcome> {
-        let was_only_copy = self.pending[0].live_copies == 1;
-        if was_only_copy {
+        // If the oldest change has another copy besides the rejected one, the store may have applied that copy.
+        let may_be_applied = self.pending[0].live_copies > 1;
+        let needs_loss_check = self.last_committed.is_some();
+
+        if !may_be_applied {
             // The store applies a session's changes in order, so it has not applied a later one either.
             self.mark_all_as_not_applied();
-        } else if self.last_committed.is_none() {
-            // With a `last_committed`, the change fails in `on_loss_check_done` instead, so that the user also learns
-            // of a loss.
+            self.session = SessionState::Needed;
+        } else if needs_loss_check {
+            self.session = SessionState::Expired;
+        } else {
             return self.fail_oldest(message);
         }
 
-        // Retry without a session. The next connection starts with the loss check if there is a `last_committed`.
-        self.session = None;
-        self.maybe_sent_before_seq = None;
+        // Continue on a new connection, which starts with the loss check if that is needed.
+        self.maybe_sent_before_seq = 0;
         ReplyProgress::Retry(EXPIRED_MESSAGE.to_string())
+    }
+
+    fn on_loss_check_done(&mut self, is_lost: bool) -> ReplyProgress<Outcome> {
+        if is_lost {
+            return self.fail_because_of_loss();
+        }
+        if let SessionState::Expired = self.session {
+            return self.fail_oldest(EXPIRED_MESSAGE.to_string());
+        }
+
+        self.loss_check = None;
+        ReplyProgress::More
     }
 
     fn mark_all_as_not_applied(&mut self) {
