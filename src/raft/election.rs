@@ -1,7 +1,10 @@
 //! Leader election (§5.2, §5.4.1): the RequestVote RPC, and the rules for terms, followers and candidates.
 //!
-//! The functions follow Figure 2 of the Raft paper, and quote from it. The figure's variables are in `state.rs`, and
-//! its conditions (`self.config.rules`) are in `rules.rs`. "Extension" marks what is not in the paper.
+//! The functions follow Figure 2 of the Raft paper, and quote from it. The figure's variables are in `state.rs`. Its
+//! conditions are methods of `self.config.rules` (`rules.rs`), so that tests and puzzles can replace one with a wrong
+//! version, and show what then breaks. A real node always has the correct ones.
+//!
+//! "Extension" marks what is not in the paper. On a first reading, you can skip each of these.
 //!
 //! `Raft::step` in `raft/mod.rs` calls these functions for messages and timeouts. Nothing here does I/O. `send` queues
 //! a message, which leaves only after the new state is on disk. The `report…` methods queue a line for the node to
@@ -58,7 +61,8 @@ impl Raft {
             return Err(Reason::Voted { candidate: voted_for });
         }
 
-        // Only a deliberate bug returns here. With the correct rules, a repeated request is checked like the first.
+        // The correct rules never return here: they check a repeated request like the first. A puzzle or a test can
+        // replace them with a wrong version that skips the remaining checks.
         if self.voted_for().is_some() && !self.config.rules.checks_logs_after_voting() {
             return Ok(());
         }

@@ -1,7 +1,9 @@
 //! Log replication (§5.3, §5.4.2): the AppendEntries RPC, applying committed entries, and the rules for leaders.
 //!
 //! The functions follow Figure 2 of the Raft paper, and the quotations are from there. The figure's variables are in
-//! `state.rs`, and its conditions (`self.config.rules`) in `rules.rs`. "Extension" marks what is not in the paper.
+//! `state.rs`, and its conditions (`self.config.rules`) in `rules.rs`.
+//!
+//! "Extension" marks what is not in the paper. On a first reading, you can skip each of these.
 //!
 //! The *raft loop* calls `Raft::step` with new inputs, and carries out the I/O that it asks for. The functions here
 //! only queue that work in `self.ready`: *records* to write to disk, messages, and lines to print (`report…`). A
