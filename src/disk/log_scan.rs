@@ -253,18 +253,20 @@ impl Scanner<'_> {
             return Err("the file has entries, but the snapshot of its base record is missing".to_owned());
         }
 
+        // `unfounded` means that the log up to the file's base is missing.
         self.scanned.unfounded = true;
         Ok(())
     }
 
     /// Marks the file as valid up to byte `end`, where `batch` ends.
     fn finish_batch(&mut self, batch: u64, end: usize) {
-        // `last_batch_at` is the offset of the write that contained the batch, and `opening` is a size in bytes.
         if self.is_opening_batch(batch) {
-            // The header and the opening batch share one write.
-            self.scanned.last_batch_at = 0;
+            // `opening` is the size in bytes of the file's first write, which has the header and the opening batch.
             self.scanned.opening = end;
+            // `last_batch_at` is the byte offset of the write that contained the batch.
+            self.scanned.last_batch_at = 0;
         } else {
+            // This batch's write starts where the previous batch ends.
             self.scanned.last_batch_at = self.scanned.valid_len;
         }
 

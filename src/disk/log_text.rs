@@ -90,7 +90,7 @@ pub struct Scanned {
     /// The file's base. `None` for `wal.1`, which has none. Also `None` if a leader has since overwritten that entry,
     /// which is possible only if other nodes were restored from old backups.
     pub base: Option<LogEnd>,
-    /// The byte offset at which the opening batch ends; 0 for `wal.1`.
+    /// The size in bytes of the header and the opening batch together; 0 for `wal.1`.
     pub opening: usize,
     /// True if the file must be discarded, because the log up to its base is missing. To install a leader's snapshot,
     /// a node first writes `wal.N`, and then renames the snapshot to `snapshot.N`. A crash in between causes this.

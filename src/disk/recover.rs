@@ -30,7 +30,7 @@ pub struct Recovered {
     pub snapshot: Option<u64>,
     /// The number of the last valid log file, which new batches are appended to.
     pub active: u64,
-    /// A message for the operator about the torn write, if there was one. Starts with the file name.
+    /// A message for the operator, if a crash has left the last file incomplete. It starts with the file's name.
     pub torn: Option<String>,
     /// The numbers of the log files that are incomplete or covered by the snapshot. They must be durably removed before
     /// anything is appended.
