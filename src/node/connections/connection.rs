@@ -90,6 +90,8 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
 }
 
 /// Reads until the first line is complete, or cannot be completed. The line stays in the reader's buffer.
+///
+/// An error only ends the wait. Whoever reads the line tries again, and handles the error if it persists.
 fn buffer_first_line(reader: &mut LineReader<DeadlineReader>) {
     while let Ok(is_done) = reader.advance() {
         if is_done {
@@ -179,6 +181,8 @@ fn forward_messages(
     loop {
         // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile, `Input::Arriving`
         // tells the raft loop that the leader is alive, so that it starts no election.
+        //
+        // An error only ends this loop. `reader.read()` below tries again, and its result decides what happens.
         while let Ok(is_done) = reader.advance() {
             if is_done {
                 break;
