@@ -13,10 +13,11 @@ pub trait Exchange {
     /// Called for each new connection. All unanswered requests must be sent again.
     fn reconnected(&mut self);
 
-    /// Returns the requests not yet sent on the current connection, and marks them as sent.
+    /// Returns the requests not yet sent on the current connection, and marks them as sent. So the caller must send
+    /// them: a second call does not return them again.
     fn unsent(&mut self) -> Vec<Request>;
 
-    /// Handles one line of a reply.
+    /// Advances the operation by one line of a reply. Call it once for each line, in order.
     fn heard(&mut self, answer: Answer) -> ReplyProgress<Self::Outcome>;
 
     /// Returns whether a write that was already sent may still be committed, even if the client exits now.

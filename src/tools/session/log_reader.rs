@@ -42,6 +42,7 @@ pub enum ReadOutcome {
     Replaced(EntryId),
 }
 
+// Despite their names, `unsent` and `heard` are no getters: each call advances the request.
 impl Exchange for LogReader {
     type Outcome = ReadOutcome;
 
@@ -50,14 +51,14 @@ impl Exchange for LogReader {
         self.request = None;
     }
 
-    /// Returns the page request if it has not been sent yet, and marks it as sent.
+    /// Starts the request for the next page, and returns it for sending. Returns nothing while one is in flight.
     fn unsent(&mut self) -> Vec<Request> {
         let read = Request::Log { from: self.page_start(), local: self.is_local };
         let request = self.request.get_or_insert_with(|| IdempotentRequest::page(read));
         request.unsent()
     }
 
-    /// Handles one line of the reply.
+    /// Adds one line to the reply. After the last line, ends the request and advances to the next page.
     fn heard(&mut self, answer: Answer) -> ReplyProgress<ReadOutcome> {
         let Some(request) = &mut self.request else { return ReplyProgress::Unexpected(answer) };
 
