@@ -75,7 +75,7 @@ pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Res
             return Err(HelloRefusal::second_process(&hello, conn.address, &other));
         }
         // An old connection proves nothing, because its process may have exited. Make the sender reconnect.
-        link.announce_peer();
+        link.notify_sender_of_hello();
     }
 
     let reply = hello_line(&own_hello);

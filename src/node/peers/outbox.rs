@@ -29,7 +29,7 @@ pub enum OutboxItem {
 pub struct Outgoing {
     pub payload: Payload,
     /// A node that has lost its data is ignored until a log entry *readmits* it. This is the last such entry that this
-    /// node's hello named when the message was queued, or zero.
+    /// node's hello named when the message was queued, or zero. The message must not follow a hello with a newer one.
     pub readmission: EntryId,
 }
 

@@ -6,7 +6,9 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use super::faults::LinkFaults;
+use super::outbox::is_request;
 use crate::text::unpoisoned;
+use crate::types::message::Message;
 
 #[derive(Default)]
 pub struct ReplyTimer {
@@ -29,6 +31,12 @@ impl ReplyTimer {
         unpoisoned(self.started_at.lock()).map_or(Duration::ZERO, |start| start.elapsed())
     }
 
+    pub fn on_send(&self, message: &Message) {
+        if is_request(message) {
+            self.start();
+        }
+    }
+
     /// Two injected faults overrule requests and replies. Call this before each wait for the timer.
     pub fn apply_faults(&self, faults: LinkFaults) {
         if faults.is_cut() {
@@ -40,7 +48,7 @@ impl ReplyTimer {
         }
     }
 
-    /// The previous faults may explain the peer's silence, so it no longer counts, unless the link is now cut.
+    /// Stops the timer, because the previous faults may explain the peer's silence so far. Under a cut, it runs on.
     pub fn on_faults_changed(&self, faults: LinkFaults) {
         if !faults.is_cut() {
             self.stop();

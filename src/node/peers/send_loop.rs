@@ -5,13 +5,13 @@
 //! messages; and the socket. The loop abandons the connection if a write fails, if the peer has left a request
 //! unanswered for too long (see `reply_timer`), or if the peer may have restarted.
 
-use std::net::TcpStream;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::delayed::DelayQueue;
 use super::faults::LinkFaults;
 use super::handshake::disconnect_reason;
-use super::link::{Link, MIN_CONNECTION_AGE, hello_line};
+use super::link::{Link, MIN_CONNECTION_AGE, Outbound, hello_line};
 use super::outbox::{OutboxItem, Outgoing, Payload};
 use crate::disk::SnapshotFile;
 use crate::event::Reason;
@@ -36,11 +36,8 @@ pub(super) struct SendLoop<'a> {
     pub delayed: &'a mut DelayQueue,
     pub reply_timeout: Duration,
 
-    pub stream: &'a TcpStream,
-    /// The ID of the peer's data directory, as the peer stated it in the handshake.
-    pub peer_disk: DiskId,
-    /// A node that has lost its data is ignored until a log entry *readmits* it, and then names that entry in its hello.
-    /// This is the entry in the newest hello on this connection, or zero. Only `add_to_batch` reads it.
+    pub outbound: &'a Outbound,
+    /// The entry that this node's newest hello on this connection names as its readmission. See `add_to_batch`.
     pub announced_readmission: EntryId,
     pub connected_at: Instant,
     /// Encoded messages that have not been written yet.
@@ -56,9 +53,8 @@ impl SendLoop<'_> {
 
             let faults = self.link.faults();
             for item in items.drain(..) {
-                // Compare the addresses, because the news may be about an earlier connection.
                 if let OutboxItem::Closed(closed) = &item
-                    && std::ptr::eq(closed.as_ref(), self.stream)
+                    && Arc::ptr_eq(closed, &self.outbound.stream)
                 {
                     return Ok(());
                 }
@@ -113,7 +109,7 @@ impl SendLoop<'_> {
                 self.announced_readmission = hello.disk.since;
             }
 
-            // `run` has checked that this is about an earlier connection.
+            // `run` has returned if this connection is closed, so this is late news about an earlier one.
             OutboxItem::Closed(_) => {}
             OutboxItem::PeerSaidHello => {
                 if self.may_have_restarted(faults) {
@@ -173,25 +169,22 @@ impl SendLoop<'_> {
 
 // The batch and the socket.
 impl SendLoop<'_> {
-    /// Encodes a message into the batch. If it is a request, `encode_into` also starts the reply timer.
-    fn add_to_batch(&mut self, message: Outgoing) {
-        // After a readmission, the peer trusts all that follows the new hello. So drop an older message that the hello
-        // has overtaken, during a reconnect or a fault. It may be a vote that this node granted with an empty log.
-        if message.readmission < self.announced_readmission {
+    fn add_to_batch(&mut self, outgoing: Outgoing) {
+        // A node that has lost its data is ignored until a log entry *readmits* it. It then names that entry in a new
+        // hello, and the peer trusts all that follows. That hello can overtake a message, during a reconnect or a fault.
+        // Drop such a message: it may be a vote that this node granted with an empty log.
+        if outgoing.readmission < self.announced_readmission {
             return;
         }
 
-        match message.payload {
-            Payload::Message { message, request_disk } => {
-                self.link.encode_into(&mut self.batch, &message, request_disk, self.peer_disk);
-            }
-            Payload::Chunk { file, chunk } => self.add_chunk_to_batch(&file, chunk),
+        match outgoing.payload {
+            Payload::Message { message, request_disk } => self.encode(&message, request_disk),
+            Payload::Chunk { file, chunk } => self.encode_chunk(&file, chunk),
         }
     }
 
-    /// Reads a snapshot chunk and encodes it as a message. If the read fails, nothing is sent and the peer requests the
-    /// chunk again.
-    fn add_chunk_to_batch(&mut self, file: &SnapshotFile, chunk: SendChunk) {
+    /// Reads a snapshot chunk, and encodes it. If the read fails, the chunk counts as lost.
+    fn encode_chunk(&mut self, file: &SnapshotFile, chunk: SendChunk) {
         let SendChunk { term, meta, offset, bytes: max_bytes, .. } = chunk;
         let Ok(data) = file.chunk(offset, max_bytes) else {
             // A snapshot is UTF-8 text. The file is corrupt, or the requested offset is inside a character.
@@ -200,8 +193,12 @@ impl SendLoop<'_> {
         };
 
         let body = Body::InstallSnapshot { meta, offset, data: data.into() };
-        let message = Message { term, body };
-        self.link.encode_into(&mut self.batch, &message, None, self.peer_disk);
+        self.encode(&Message { term, body }, None);
+    }
+
+    fn encode(&mut self, message: &Message, request_disk: Option<DiskId>) {
+        self.link.reply_timer.on_send(message);
+        self.outbound.encode_into(&mut self.batch, message, request_disk);
     }
 
     /// Writes and clears the batch.
@@ -217,7 +214,7 @@ impl SendLoop<'_> {
     /// Writes all of `bytes`.
     fn write(&self, bytes: &[u8]) -> Result<(), Reason> {
         let started = Instant::now();
-        let result = write_with_retry(self.stream, bytes, |stalled_for| self.should_retry_write(stalled_for));
+        let result = write_with_retry(&self.outbound.stream, bytes, |stalled_for| self.should_retry_write(stalled_for));
         if let Err(error) = result {
             let has_reconnected = self.link.has_connected_since(started);
             let reason = if has_reconnected { Reason::ConnectedAgain } else { disconnect_reason(&error) };
