@@ -3,8 +3,8 @@
 //! A follower compares each request with its own log (`divergence.rs`), but its snapshot has replaced the start of that
 //! log. Of that part, it knows only the last entry's id (the *base*), and the checksum of the log up to there.
 //!
-//! Suppose that the base has index 9. A request with the entries 8 to 11 includes it, so the follower skips 8 and 9, and
-//! compares from there. A request with the entries 3 and 4 cannot be compared, and starts this exchange:
+//! Suppose that the base has index 9. A request with the entries 8 to 11 includes it, so the follower skips 8 and 9,
+//! and compares from there. A request with the entries 3 and 4 cannot be compared, and starts this exchange:
 //!
 //! 1. The follower rejects the request, and asks the leader to continue after index 9.
 //! 2. The leader does so. If it has no entry 9, it reports that instead.
@@ -20,41 +20,26 @@ use crate::types::{EntryId, Index, NodeId, Term};
 const NO_ENTRY_TERM: Term = 0;
 
 impl Raft {
-    /// Returns a request that starts at or after the base, or `None` if this function has dealt with the request.
-    pub(super) fn skip_compacted_entries(
-        &mut self,
-        leader: NodeId,
-        mut request: AppendEntries,
-    ) -> Option<AppendEntries> {
+    /// Returns a request that starts at or after the base, or `None` if this one is a part of the exchange.
+    pub(super) fn align_with_snapshot(&mut self, leader: NodeId, request: AppendEntries) -> Option<AppendEntries> {
+        let base = self.log.base();
         // Index 0, the start of every log, always has term 0.
         let is_short_log_report = request.prev.term == NO_ENTRY_TERM && request.prev.index > 0;
+        // All logs match at index 0. And an old release sends no checksum: it assumes that committed entries match.
+        let needs_comparison = request.last_index() > 0 && request.checksum.is_some();
+
         if is_short_log_report {
             self.on_short_leader_log(leader, request.prev.index);
-            return None;
-        }
-
-        let base = self.log.base();
-        if request.last_index() >= base.index {
-            // Move `prev` to the base, unless it is already further. `chain_entry` extends a checksum by one entry.
-            let compacted_count = base.index.saturating_sub(request.prev.index) as usize;
-            for entry in request.entries.drain(..compacted_count) {
-                request.prev = entry.id;
-                request.checksum = request.checksum.map(|checksum| chain_entry(checksum, &entry));
-            }
-            return Some(request);
-        }
-
-        // The request ends before the base. It needs no comparison if it ends at index 0, where all logs match, or if
-        // it has no checksum: the follower then assumes, like the paper, that committed entries match.
-        let needs_comparison = request.last_index() > 0 && request.checksum.is_some();
-        if needs_comparison {
+            None
+        } else if request.last_index() >= base.index {
+            Some(skip_through(base.index, request))
+        } else if needs_comparison {
             self.request_entries_after_snapshot(leader, request.prev, request.round);
-            return None;
+            None
+        } else {
+            // The snapshot covers the whole request, so there is nothing to append. This empty one always matches.
+            Some(AppendEntries { prev: base, entries: Vec::new(), checksum: None, ..request })
         }
-
-        // Substitute a request that always matches and appends nothing. The reply will acknowledge only the original
-        // request's last index, which `on_append_entries` has saved.
-        Some(AppendEntries { prev: base, entries: Vec::new(), checksum: None, ..request })
     }
 
     /// Step 1, on the follower. `prev` and `round` are from the leader's request.
@@ -83,14 +68,15 @@ impl Raft {
                 heartbeat: false,
                 round,
                 entries: Vec::new(),
-                // The follower does not read this checksum.
+                // The follower does not read this checksum. Any value would do.
                 sum: Some(0),
             };
             self.send(follower, short_log_report);
             return;
         }
 
-        // Ignore a late reply: to an outdated request, or from before the follower acknowledged `snapshot_index`.
+        // The rejection must answer the latest request, or a chunk of the snapshot that the leader is sending. It is
+        // also late if the follower has since acknowledged `snapshot_index`.
         let is_current = progress.is_in_snapshot_mode() || progress.rejection_is_current(prev_index);
         if is_current && progress.match_index < snapshot_index {
             // The leader's own snapshot may end even later.
@@ -106,7 +92,18 @@ impl Raft {
             return;
         }
 
+        // If a newer snapshot has replaced that entry, name the base instead.
         let own = self.log.id(index).unwrap_or(self.log.base());
         self.refuse_log(leader, index, format!("{own} is committed here, but the leader's log ends earlier"));
     }
+}
+
+/// Removes the entries up to `index`, which the request must reach, and moves `prev` and the checksum past them.
+fn skip_through(index: Index, mut request: AppendEntries) -> AppendEntries {
+    let count = index.saturating_sub(request.prev.index) as usize;
+    for entry in request.entries.drain(..count) {
+        request.prev = entry.id;
+        request.checksum = request.checksum.map(|checksum| chain_entry(checksum, &entry));
+    }
+    request
 }

@@ -7,9 +7,10 @@
 //!
 //! A follower therefore compares contents before it acknowledges entries. Each AppendEntries carries the checksum of
 //! the leader's log up to `prev`, the entry at prevLogIndex. A follower that finds a divergence *refuses* that log: it
-//! keeps its own, prints one ERROR line, and accepts no entries.
+//! keeps its own, prints one ERROR line, and does not take the request's entries. Each request is compared anew.
 //!
-//! `diverged_at` holds the index of the divergence, until a leader's log matches there or this node becomes the leader.
+//! `diverged_at` only remembers the latest refusal, for the node's status and to avoid more ERROR lines. It is cleared
+//! once a leader's log matches up to that index, or this node becomes the leader.
 
 use crate::raft::ready::AppendEntries;
 use crate::raft::state::Raft;
@@ -35,13 +36,13 @@ impl Raft {
         leader: NodeId,
         mut request: AppendEntries,
     ) -> Option<AppendEntries> {
-        // Only tests and puzzles turn `compares_contents` off. Requests from old releases have no checksum either.
+        // Only tests and puzzles turn `compares_contents` off. Treat the request like an old release's, with no checksum.
         if !self.config.rules.compares_contents() {
             request.checksum = None;
         }
 
         // Entries in this node's snapshot cannot be compared (`compacted_entries.rs`).
-        let request = self.skip_compacted_entries(leader, request)?;
+        let request = self.align_with_snapshot(leader, request)?;
 
         match self.compare_logs(&request) {
             Comparison::Compatible => self.accept_request(leader, request),
@@ -110,7 +111,7 @@ impl Raft {
     }
 }
 
-// Refusing a leader's log. The first two functions only describe the divergence for `refuse_log`.
+// Refusing a leader's log. Each way to find a divergence ends in `refuse_log`.
 impl Raft {
     /// The leader's log differs from this one at or before `leader_entry`.
     pub(in crate::raft) fn refuse_entry(&mut self, leader: NodeId, leader_entry: EntryId) {
@@ -142,8 +143,8 @@ impl Raft {
         }
         self.diverged_at = Some(index);
 
-        // This reply only keeps the connection open: it counts neither as an acknowledgement nor as contact with a
-        // follower. It is addressed with the id of the leader's data directory.
+        // Without any reply, the leader would take the connection for dead. It counts this one neither as an
+        // acknowledgement nor as contact with a follower. The message must name the leader's data directory (`disk`).
         if self.config.rules.compares_contents()
             && let Some(leader_disk) = self.last_trusted_disk_of(leader)
         {
