@@ -90,8 +90,7 @@ impl Raft {
         self.incoming_snapshot.as_ref().is_some_and(|incoming| incoming.meta == meta)
     }
 
-    /// 3. "Write data into snapshot file at given offset." Chunks are written in order, and one at a time. For any chunk
-    ///    but the next one, the leader is told where to continue.
+    /// 3. "Write data into snapshot file at given offset." Chunks are written in order, and one at a time.
     fn store_if_next(&mut self, chunk: StoreChunk, chunk_end: u64) {
         let meta = chunk.meta;
         let Some(incoming) = self.incoming_snapshot.as_mut().filter(|incoming| incoming.meta == meta) else {
@@ -100,9 +99,12 @@ impl Raft {
             return;
         };
 
-        // Drop the chunk while another one is being written, because the end of that write causes a reply anyway.
-        // `ready.store_chunk` can hold a chunk of a transfer that this same step has abandoned.
-        if incoming.pending_chunk_end.is_some() || self.ready.store_chunk.is_some() {
+        // Another chunk is being written. `on_chunk_stored` will tell the leader where to continue.
+        if incoming.pending_chunk_end.is_some() {
+            return;
+        }
+        // A step stores at most one chunk, and this step already has one of another snapshot. The leader will resend.
+        if self.ready.store_chunk.is_some() {
             return;
         }
 
@@ -111,6 +113,7 @@ impl Raft {
             incoming.pending_chunk_end = Some(chunk_end);
             self.ready.store_chunk = Some(chunk);
         } else {
+            // This is not the next chunk, so tell the leader where to continue.
             self.send_chunk_ack(meta, stored_bytes);
         }
     }
