@@ -8,7 +8,7 @@
 //! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1): the
 //! leader appends an entry that *registers* them (`Command::Names`). The first such entry also gives the cluster an id.
 //! From then on, a node is trusted only if it presents its registered disk. Messages from an untrusted node change no
-//! persistent state, and are answered with a *refusal* that names the registered disk.
+//! persistent state, and are normally answered with a *refusal* that names the registered disk.
 //!
 //! **Readmission.** On an operator's request, the leader appends a *Readmit* entry, which registers a new disk in place
 //! of a lost one. It must be committed by a majority of the cluster without the affected node. The lost data then no
@@ -27,7 +27,7 @@
 //!
 //! # The files
 //!
-//! - `registry.rs` decides from the log whether a hello is trusted.
+//! - `registry.rs` decides from the log whether a hello is trusted. `rules.rs` has the conditions that tests replace.
 //! - This file applies that to the peers, and remembers the result.
 //! - `refusals.rs` is the other direction: the peers' refusals of this node, and whether it may vote.
 //! - `registration.rs` creates and applies the entries that register and readmit.
@@ -126,7 +126,7 @@ impl Trust {
         &self.identity
     }
 
-    /// The uncommitted entries count too, and the log owns those. So the methods of `Trust` take them as `log`.
+    /// Returns the registered disks, according to `identity` and the uncommitted entries in `log`.
     fn registry<'a>(&'a self, log: &'a DiskEntries) -> Registry<'a> {
         Registry { committed: &self.identity, log, rules: self.rules }
     }
@@ -143,8 +143,9 @@ impl Trust {
     /// has arrived, or if the message is still incomplete.
     pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> SenderTrust {
         let log_term = message.map_or(UNKNOWN_LOG_TERM, Message::proven_log_term);
-        let Err(reason) = self.registry(log).check_disk(from, log_term) else {
-            return self.record_trusted_sender(from);
+        let reason = match self.registry(log).check_disk(from, log_term) {
+            Ok(()) => return self.record_trusted_sender(from),
+            Err(reason) => reason,
         };
         self.untrusted_hellos.insert(from.node, *from);
 
@@ -155,8 +156,8 @@ impl Trust {
 
         // Never answer a refusal with a refusal, or two nodes could exchange them forever.
         let is_refusal = message.is_some_and(|message| matches!(message.body, Body::Refused { .. }));
-        let refuse = if is_refusal { None } else { self.registry(log).disk_of(from.node) };
-        SenderTrust::Untrusted { complaint: Some(self.untrusted_error(from, reason)), refuse }
+        let disk = if is_refusal { None } else { self.registry(log).disk_of(from.node) };
+        SenderTrust::Untrusted { complaint: Some(self.untrusted_error(from, reason)), refuse: disk }
     }
 
     fn record_trusted_sender(&mut self, hello: &Hello) -> SenderTrust {
@@ -178,25 +179,13 @@ impl Trust {
         SenderTrust::Trusted
     }
 
-    /// Forgets the distrust between this node and a peer whose hello has changed. A repeated or late hello must not do
-    /// that: it would erase the peer's refusal, which may have overtaken it on the other connection.
-    pub(crate) fn clear_distrust_if_changed(&mut self, hello: &Hello) {
-        let has_changed = self.trusted_hellos.get(&hello.node).is_none_or(|known| {
-            let has_joined_cluster = hello.cluster.is_some() && hello.cluster != known.cluster;
-            has_joined_cluster || hello.disk.id != known.disk.id || hello.disk.since > known.disk.since
-        });
-        if has_changed {
-            self.clear_distrust(hello.node);
-        }
-    }
-
     /// Returns the disk with which the peer was last trusted, if any. Replies are addressed to the process with this
     /// disk.
     pub fn last_trusted_disk_of(&self, peer: NodeId) -> Option<DiskId> {
         self.trusted_hellos.get(&peer).map(|hello| hello.disk.id)
     }
 
-    /// Returns false if so many nodes have lost their disks that no Readmit can be committed.
+    /// Returns false if so many connected peers have lost their disks that no Readmit can be committed.
     fn has_trusted_majority(&self) -> bool {
         let size = self.local.size as usize;
         size - self.untrusted_hellos.len() >= majority(size)
@@ -224,12 +213,14 @@ impl Trust {
         nodes
     }
 
-    /// Returns `Ok` if the node is trusted, its registration is committed, and it is not in the middle of a readmission.
+    /// Returns the reason to list the node, as an error. Besides an ignored node, `status` lists one whose disk is not
+    /// registered yet, or whose readmission is not complete.
     fn status_of(&self, node: NodeId, log: &DiskEntries) -> Result<(), Distrust> {
+        if let Some(hello) = self.untrusted_hellos.get(&node) {
+            return self.check_hello(hello, log);
+        }
         if node == self.local.node {
             self.check_hello(&self.hello(), log)?;
-        } else if let Some(hello) = self.untrusted_hellos.get(&node) {
-            return self.check_hello(hello, log);
         }
 
         let Some(registered) = self.identity.disks.get(&node) else { return Err(Distrust::NotNamed) };
@@ -248,7 +239,7 @@ impl Trust {
         if reason == Distrust::OtherCluster {
             let error = match self.data_dir {
                 Some(_) => from.cluster_mismatch(&self.hello()),
-                // A simulated node keeps this wording, because a shared link to a story must keep its output.
+                // Only a simulated node has no directory. It keeps an older wording, so that saved runs replay unchanged.
                 None => from.mismatch_with(&self.hello(), "start each node with its own data directory, or"),
             };
             // The two cluster ids differ, so there always is a message.

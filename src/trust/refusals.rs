@@ -14,7 +14,7 @@
 use super::{DiskEntries, Trust};
 use crate::event::Reason;
 use crate::event::advice::{lost_disk_help, readmit_commands};
-use crate::types::{DiskId, NodeId, Term};
+use crate::types::{DiskId, Hello, NodeId, Term};
 
 // The start and the end of a refusal.
 impl Trust {
@@ -47,6 +47,18 @@ impl Trust {
             format!("{peer} does not trust this node's disk, and expects disk {expected_disk}; this may be temporary")
         };
         Some((text, must_stop))
+    }
+
+    /// Calls `clear_distrust` if the peer's hello has changed. A repeated or late hello must not do
+    /// that: it would erase the peer's refusal, which may have overtaken it on the other connection.
+    pub(crate) fn clear_distrust_if_changed(&mut self, hello: &Hello) {
+        let has_changed = self.trusted_hellos.get(&hello.node).is_none_or(|known| {
+            let has_joined_cluster = hello.cluster.is_some() && hello.cluster != known.cluster;
+            has_joined_cluster || hello.disk.id != known.disk.id || hello.disk.since > known.disk.since
+        });
+        if has_changed {
+            self.clear_distrust(hello.node);
+        }
     }
 
     /// Forgets distrust in both directions: that the peer has refused this node, and that this node ignores the peer.
@@ -85,7 +97,7 @@ impl Trust {
 
     /// Returns false if this node's data may be incomplete, so that it must not answer reads from it.
     pub(crate) fn may_serve_reads(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
-        // A leader knows the newest registrations. Without one, any peer's refusal counts.
+        // Here a refusal counts even with a cluster id. But if there is a leader, only its own does: it knows best.
         let is_refused = match leader {
             Some(leader) => self.refused_by.contains(&leader),
             None => !self.refused_by.is_empty(),

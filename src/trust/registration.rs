@@ -10,7 +10,7 @@ use crate::types::{ClusterId, Command, Disk, DiskId, Distrust, Identity, Index, 
 // What a leader appends.
 impl Trust {
     /// Returns the command that registers the unregistered disks: the leader's own, and those that it has seen in
-    /// hellos. Returns `None` if there are none.
+    /// hellos. Returns `None` if there are none, and the cluster already has an id.
     pub fn disks_to_register(&self, log: &DiskEntries) -> Option<Command> {
         // The cluster id may come from an uncommitted entry. That is safe: a leader's log contains all entries that
         // were committed in earlier terms. If a later leader has committed another id, this leader cannot commit its
@@ -97,8 +97,8 @@ impl Trust {
         Some(identity)
     }
 
-    /// Replaces the identity with a newly committed one. Returns the nodes that it readmits, or `None` if it is
-    /// unchanged.
+    /// Replaces the identity with a newly committed one, and ends the distrust that this makes outdated. Returns the
+    /// nodes that it readmits, or `None` if it is unchanged.
     pub fn update_identity(&mut self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>> {
         if identity == self.identity {
             return None;
@@ -126,12 +126,15 @@ impl Trust {
         }
         Some(readmitted)
     }
+}
 
+// The votes of a readmitted peer.
+impl Trust {
     /// Returns whether a vote from the peer `from` counts in `term`: only if the peer was never readmitted, or was
     /// readmitted in an earlier term.
     ///
-    /// This is a redundant safety check. A candidate that knows of a readmission has already reached the term of the
-    /// Readmit entry, so its elections are in later terms anyway.
+    /// For a candidate that counts votes, this check is redundant: it has already reached the term of the Readmit
+    /// entry, so its elections are in later terms anyway.
     pub fn vote_counts(&self, from: NodeId, term: Term) -> bool {
         self.identity.last_readmission(from).term < term
     }

@@ -65,7 +65,8 @@ impl Registry<'_> {
         self.committed.cluster.or_else(|| self.registrations().find_map(|names| names.cluster))
     }
 
-    /// Returns the node's registered disk, even if the registration is not yet committed.
+    /// Returns the node's registered disk, even if the registration is not yet committed. A pending Readmit does not
+    /// change it.
     pub fn disk_of(&self, node: NodeId) -> Option<DiskId> {
         match self.committed.disks.get(&node) {
             Some(disk) => Some(disk.id),
