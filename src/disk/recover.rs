@@ -80,8 +80,7 @@ impl Replay {
     /// Starts a replay from the number and the metadata of the newest snapshot, and the numbers of all log files.
     /// Fails if a file is missing.
     pub(super) fn new(snapshot: Option<(u64, SnapshotMeta)>, mut numbers: Vec<u64>) -> Result<Replay, Corruption> {
-        let snapshot_number = snapshot.map(|(number, _)| number);
-        let snapshot_meta = snapshot.map(|(_, meta)| meta);
+        let (snapshot_number, snapshot_meta) = snapshot.unzip();
         let first = snapshot_number.unwrap_or(FIRST_FILE);
 
         // The snapshot replaces the files before `first`. The others must all be there.
@@ -113,10 +112,11 @@ impl Replay {
             Some(meta) if number == self.first => BaseSource::Snapshot(meta),
             _ => BaseSource::EarlierFiles { previous_base: self.result.log.base },
         };
+        // It applies only complete batches, and none from a file that turns out to be incomplete.
         let scanned = scan_file(number, bytes, &mut self.state, base_source)?;
 
         let condition = Condition::of(number, &scanned);
-        if let Some(later_file) = self.disproof_of_crash(number, condition) {
+        if let Some(later_file) = self.file_written_later(number, condition) {
             return Err(not_a_torn_write(number, scanned.torn, &later_file));
         }
         self.check_same_owner(number, scanned.owner)?;
@@ -128,8 +128,9 @@ impl Replay {
         Ok(())
     }
 
-    /// Returns the name of a file whose existence shows that no crash has caused the damage, if there is one.
-    fn disproof_of_crash(&self, number: u64, condition: Condition) -> Option<String> {
+    /// Returns the name of a file that was written after the damaged part was synced. If there is one, the damage is not
+    /// from a crash.
+    fn file_written_later(&self, number: u64, condition: Condition) -> Option<String> {
         match condition {
             Condition::Intact => None,
             // A log file is synced before the next one is created.
@@ -142,18 +143,17 @@ impl Replay {
 
     /// Fails if the file `number` has another owner (a node and its data directory) than the previous file.
     fn check_same_owner(&self, number: u64, owner: Option<Owner>) -> Result<(), Corruption> {
-        let Some(expected) = self.result.log.owner else { return Ok(()) };
-        let Some(actual) = owner else { return Ok(()) };
-
-        if actual != expected {
+        if let (Some(actual), Some(expected)) = (owner, self.result.log.owner)
+            && actual != expected
+        {
             let what = format!("the file belongs to {actual}, but the previous file belongs to {expected}");
             return Err(file_error(number, what));
         }
         Ok(())
     }
 
-    /// Marks an incomplete file for removal. The scan has applied none of its records, and the previous file remains
-    /// the active one. `torn` is the invalid line, if there is one.
+    /// Marks an incomplete file for removal. The previous file remains the active one. `torn` is the invalid line,
+    /// if there is one.
     fn discard_file(&mut self, number: u64, torn: Option<Corruption>, missing: &str) {
         let cause = match torn {
             Some(error) => error.to_string(),
