@@ -52,7 +52,7 @@ pub struct Changes {
     // Detecting lost writes.
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
-    /// The last committed change. Always `None` if the changes are independent.
+    /// The last committed change whose entry is known. Always `None` if the changes are independent.
     last_committed: Option<CommittedEntry>,
     has_lost_writes: bool,
 
@@ -77,8 +77,8 @@ enum SessionState {
 
 struct Pending {
     change: Change,
-    /// The number of copies of the request that may reach a node's log: those sent, minus those whose rejection (such
-    /// as a redirect) the client has read. So a copy still counts if its connection closes before the reply.
+    /// Each time the change is sent, a *copy* of the request leaves. It is *live*, which means that the store may apply
+    /// it, until the client reads its rejection. So a copy stays live if its connection closes before the reply.
     live_copies: u32,
 }
 
@@ -89,14 +89,14 @@ pub struct CommittedChange {
     pub change: Change,
 }
 
-/// The outcome of a request: either the session was opened, or the oldest pending change finished.
+/// The outcome of a request: either the session was opened, or the oldest pending change has succeeded or failed.
 pub enum Outcome {
     SessionOpened(ClientId),
     Committed(CommittedChange),
     /// The change would exceed the size limit of a key's list or of the whole store. Includes the node's message.
     Full(Change, String),
     /// Either the session expired after the change was sent, so it is unknown whether it was applied, or the cluster
-    /// has lost an earlier change. The message says which.
+    /// has lost an earlier change. The message says which. The change stays in the queue, so stop using that.
     SessionExpired(Change, String),
 }
 
@@ -117,11 +117,11 @@ impl Changes {
     pub fn resume_with_replay(expected: Session) -> (Changes, u64) {
         let applied_count = expected.seq.saturating_sub(FIRST_SEQ);
         let skipped_count = applied_count.saturating_sub(WINDOW as u64);
-        let mut changes = Changes::resume(Session { client: expected.client, seq: FIRST_SEQ + skipped_count });
+        let session = SessionState::Open(Session { seq: FIRST_SEQ + skipped_count, ..expected });
 
         // The earlier process was at most one window ahead of the store.
-        changes.maybe_sent_before_seq = expected.seq.saturating_add(WINDOW as u64);
-        (changes, skipped_count)
+        let maybe_sent_before_seq = expected.seq.saturating_add(WINDOW as u64);
+        (Changes { session, maybe_sent_before_seq, ..Changes::default() }, skipped_count)
     }
 
     /// Creates a queue for unrelated changes that only share a session, such as those of different users.
@@ -132,15 +132,14 @@ impl Changes {
 
     /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
-        let live_copies = if self.earlier_process_may_have_sent_next() { 1 } else { 0 };
+        let mut live_copies = 0;
+        if let SessionState::Open(oldest) = self.session
+            && oldest.seq + (self.pending.len() as u64) < self.maybe_sent_before_seq
+        {
+            // An earlier process may have sent a copy.
+            live_copies = 1;
+        }
         self.pending.push_back(Pending { change, live_copies });
-    }
-
-    /// Returns whether an earlier client process may have sent the change that is pushed next.
-    fn earlier_process_may_have_sent_next(&self) -> bool {
-        let SessionState::Open(oldest) = self.session else { return false };
-        let next_seq = oldest.seq + self.pending.len() as u64;
-        next_seq < self.maybe_sent_before_seq
     }
 
     /// Returns whether the cluster has lost a committed change.
@@ -171,14 +170,12 @@ impl Exchange for Changes {
 
     fn reconnected(&mut self) {
         self.in_flight = 0;
-        self.loss_check = None;
-
-        // In a session that has committed a change, the store detects a loss by the gap in the sequence numbers. A new
-        // session has no earlier numbers, so the client must check with a read.
-        let session_has_commits = matches!(self.session, SessionState::Open(oldest) if oldest.seq != FIRST_SEQ);
-        if !session_has_commits && let Some(last_committed) = &self.last_committed {
-            self.loss_check = Some(LossCheck::new(last_committed.clone()));
-        }
+        self.loss_check = match self.session {
+            // This session has committed a change, so the store detects a loss by the gap in the sequence numbers.
+            SessionState::Open(oldest) if oldest.seq != FIRST_SEQ => None,
+            // Any committed change is from an earlier session, so the client must check for it with a read.
+            _ => self.last_committed.clone().map(LossCheck::new),
+        };
     }
 
     /// Returns the requests to send next, and marks them as sent.
@@ -189,6 +186,7 @@ impl Exchange for Changes {
 
         match self.session {
             SessionState::Open(oldest) => self.request_unsent_changes(oldest),
+            // `Expired` does not get here, because its loss check ends in a failure.
             _ => self.request_session(),
         }
     }
@@ -314,21 +312,21 @@ impl Changes {
     /// healthy cluster: the store evicts idle sessions once it has about a thousand, and a lagging node can reject a new
     /// one.
     fn on_session_rejected(&mut self, message: String) -> ReplyProgress<Outcome> {
-        // If the oldest change has another copy besides the rejected one, the store may have applied that copy.
-        let may_be_applied = self.pending[0].live_copies > 1;
-        let needs_loss_check = self.last_committed.is_some();
-
-        if !may_be_applied {
-            // The store applies a session's changes in order, so it has not applied a later one either.
+        // The count includes the copy that the store has just rejected.
+        let was_only_copy = self.pending[0].live_copies == 1;
+        if was_only_copy {
+            // The oldest change was not applied. The store applies changes in order, so no later one was either.
             self.mark_all_as_not_applied();
             self.session = SessionState::Needed;
-        } else if needs_loss_check {
+        } else if self.last_committed.is_some() {
+            // An earlier copy may have been applied, so the change must fail. But first find out about a loss.
             self.session = SessionState::Expired;
         } else {
+            // It must fail too, and there is no committed change that could be lost.
             return self.fail_oldest(message);
         }
 
-        // Continue on a new connection, which starts with the loss check if that is needed.
+        // `Retry` opens a new connection, where `reconnected` starts the loss check if a change was committed.
         self.maybe_sent_before_seq = 0;
         ReplyProgress::Retry(EXPIRED_MESSAGE.to_string())
     }
@@ -362,7 +360,7 @@ impl Changes {
         self.fail_oldest(format!("the cluster has lost committed writes{detail}"))
     }
 
-    /// Returns the outcome that the oldest change has failed. The change stays in the queue.
+    /// Returns the outcome that ends this queue. The changes stay in it, so that the caller can count them.
     fn fail_oldest(&self, message: String) -> ReplyProgress<Outcome> {
         let change = self.pending[0].change.clone();
         ReplyProgress::Done(Outcome::SessionExpired(change, message))

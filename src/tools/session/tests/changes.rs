@@ -78,6 +78,21 @@ fn a_change_with_two_copies_fails_after_the_loss_check() {
     assert_eq!(failure(pass_loss_check(&mut changes)), "the session had expired");
 }
 
+/// Without a committed change there is no loss check, so the replies to the later changes arrive too.
+#[test]
+fn a_change_with_two_copies_is_not_resent_after_further_rejections() {
+    let mut changes = Changes::default();
+    changes.push(Change::Append(TEXT.into()));
+    open_session(&mut changes);
+    send_new_change(&mut changes);
+    changes.reconnected();
+    changes.unsent();
+
+    for _ in 0..2 {
+        assert_eq!(failure(hear(&mut changes, EXPIRED)), "evicted");
+    }
+}
+
 #[test]
 fn a_redirected_copy_cannot_be_committed() {
     let mut changes = with_second_change_sent(Changes::default());
