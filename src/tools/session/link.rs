@@ -86,16 +86,16 @@ impl<C> Link<C> {
 
     /// Returns whether the node should have replied by now.
     ///
-    /// `peak_healthy_probes` is the highest `healthy_probes` of a recent attempt, on this or an earlier connection.
+    /// `slowest_attempt` is the highest `healthy_probes` of a recent attempt, on this or an earlier connection.
     /// `timeout` is the time after which the client gives up altogether.
-    pub(super) fn is_broken(&self, peak_healthy_probes: u32, timeout: Duration) -> bool {
+    pub(super) fn is_broken(&self, slowest_attempt: u32, timeout: Duration) -> bool {
         let normal_limit = if self.is_linearizable_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
 
         // On a slow network, every attempt could exceed a fixed limit. So allow twice as many probes as the slowest
         // recent attempt took (6, then 12, and so on), up to a cap.
         let probes_in_half_the_timeout = timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32;
         let cap = PROBE_LIMIT_CAP.max(probes_in_half_the_timeout);
-        let raised_limit = (2 * peak_healthy_probes).min(cap);
+        let raised_limit = (2 * slowest_attempt).min(cap);
 
         self.healthy_probes >= normal_limit.max(raised_limit)
     }

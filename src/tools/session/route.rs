@@ -17,9 +17,9 @@
 //!
 //! Elapsed time alone never causes a resend: a slow leader may still be alive, and each duplicate request slows it
 //! further. Instead, the client keeps the link and probes the cluster, as MongoDB's drivers do ("Server Discovery and
-//! Monitoring"). It closes the link only if
+//! Monitoring"). While it waits, it closes the link only if
 //!
-//! - the node rejects the request, or closes the connection;
+//! - the node rejects the request, sends an unexpected answer, or closes the connection;
 //! - another node is the leader of a newer term;
 //! - probes find the node healthy, but it still does not reply, as in the example;
 //! - the request does not depend on this node as the leader, and the node is frozen or another node can serve it.
@@ -80,13 +80,13 @@ pub struct Route<C> {
     link: Option<Link<C>>,
     /// When the latest search has started.
     search_started_at: Duration,
-    /// How slow the recent attempts were: the most probes that found the node healthy while one reply was pending.
-    /// After a slow attempt, the client waits longer before it considers the link broken.
-    peak_healthy_probes: u32,
+    /// How long the slowest recent attempt has waited for its node, measured in probes that found the node healthy. The
+    /// next attempt may take twice as many, before `Link::is_broken` ends it.
+    slowest_attempt: u32,
 
     /// The overall timeout, after which the client gives up.
     timeout: Duration,
-    /// The time from which `timeout` counts: that of [`Route::begin`], moved forward by any time that does not count.
+    /// The time from which `timeout` counts. [`Route::begin`] sets it. To exclude a period, it is moved forward by that.
     started_at: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
@@ -102,7 +102,7 @@ impl<C> Route<C> {
             listed_ids: cluster.members().map(|(node, _)| node).collect(),
             link: None,
             search_started_at: now,
-            peak_healthy_probes: 0,
+            slowest_attempt: 0,
             timeout,
             started_at: now,
             last_tick: now,
@@ -233,12 +233,10 @@ impl<C> Route<C> {
             return;
         }
 
-        // Postpone the deadline by the gap, and leave at least `SUSPEND_THRESHOLD` for another attempt. The deadline is
-        // `started_at + timeout`, so this moves `started_at`, but never into the future.
-        let earliest_deadline = now + SUSPEND_THRESHOLD;
-        let earliest_start = earliest_deadline.saturating_sub(self.timeout);
-        let postponed_start = (self.started_at + gap).max(earliest_start);
-        self.started_at = postponed_start.min(now);
+        // Count only the time before the gap, and leave at least `SUSPEND_THRESHOLD` of the timeout for another attempt.
+        let waited_before = self.waited(now).saturating_sub(gap);
+        let waited = waited_before.min(self.timeout.saturating_sub(SUSPEND_THRESHOLD));
+        self.started_at = now - waited;
 
         self.restart_waiting(now);
     }
@@ -263,19 +261,27 @@ impl<C> Route<C> {
         }
 
         let probed_endpoint = &self.endpoints.all[probed_index];
-        if let Some(status) = probed_endpoint.status()
+        let reason_to_leave = if let Some(status) = probed_endpoint.status()
             && let Some(leader) = self.newer_leader(link, status)
         {
-            // There has been an election, so move to the new leader.
+            // There has been an election. The next search must not choose the old leader again.
             let reason = format!("did not answer, and {leader} is now the leader of term {}", status.term);
             self.endpoints.all[link.endpoint_index].deposed_in = Some(link.status.term);
-            self.leave_node(now, reason.into());
+            Some(reason.into())
         } else if probed_index == link.endpoint_index {
-            self.on_probe_of_connected_node(now);
+            self.on_probe_of_connected_node()
         } else if self.is_better_than_link(link, probed_endpoint) {
-            // The connected node is silent, and the probed one can take over.
+            // The connected node is silent, and the probed one can take over. The next search prefers it.
             self.endpoints.all[link.endpoint_index].was_slow = true;
-            self.leave_node(now, NoAnswerKind::Silent.into());
+            Some(NoAnswerKind::Silent.into())
+        } else {
+            None
+        };
+
+        // Unlike `disconnect`, this keeps the probe results: one of them may hold the connection to the next node.
+        if let Some(reason) = reason_to_leave {
+            self.end_wait();
+            self.close_link(now, reason);
         }
     }
 
@@ -291,26 +297,25 @@ impl<C> Route<C> {
         if is_newer { Some(leader) } else { None }
     }
 
-    /// Closes the link if the node has failed its probe, or if it has been healthy for too long without replying.
-    fn on_probe_of_connected_node(&mut self, now: Duration) {
+    /// Counts the probe. Returns a reason to leave the node if the probe has failed, or if the node has been healthy for
+    /// too long without replying.
+    fn on_probe_of_connected_node(&mut self) -> Option<NoAnswer> {
         let waits_for_leader = self.waits_for_leader();
-        let Some(link) = &mut self.link else { return };
+        let link = self.link.as_mut()?;
         let endpoint = &self.endpoints.all[link.endpoint_index];
 
         let Some(probed) = endpoint.probed() else {
             // The probe has failed. Stay anyway if the request needs this node as the leader: a frozen leader may
             // resume, and no other node can help until there is an election.
-            if !waits_for_leader && let Some(probe_error) = endpoint.problem.clone() {
-                self.leave_node(now, probe_error);
-            }
-            return;
+            return if waits_for_leader { None } else { endpoint.problem.clone() };
         };
 
         link.record_probe(probed);
-        if link.is_broken(self.peak_healthy_probes, self.timeout) {
-            let reason = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
-            self.leave_node(now, reason.into());
+        if !link.is_broken(self.slowest_attempt, self.timeout) {
+            return None;
         }
+        let kind = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
+        Some(kind.into())
     }
 
     /// Returns whether the latest probe of `candidate` suggests that it would reply sooner than the connected node.
@@ -328,20 +333,12 @@ impl<C> Route<C> {
         can_serve && !candidate.was_slow && !is_syncing
     }
 
-    /// Closes the link because of a probe result. The probe results are kept: one of them may hold the connection to the
-    /// next node.
-    fn leave_node(&mut self, now: Duration, reason: NoAnswer) {
-        if let Some(link) = self.close_link(now, reason) {
-            self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
+    /// Records how long the client has waited for the connected node, when data arrives or it stops waiting.
+    fn end_wait(&mut self) {
+        if let Some(link) = &mut self.link {
+            self.slowest_attempt = self.slowest_attempt.max(link.healthy_probes);
+            link.healthy_probes = 0;
         }
-    }
-
-    /// Records why the connected node has not served the request, and starts a search. Returns the closed link.
-    fn close_link(&mut self, now: Duration, reason: NoAnswer) -> Option<Link<C>> {
-        let link = self.link.take()?;
-        self.endpoints.all[link.endpoint_index].set_problem(reason);
-        self.search_started_at = now;
-        Some(link)
     }
 }
 
@@ -375,11 +372,9 @@ impl<C> Route<C> {
     /// Records that some bytes of a reply have arrived.
     #[doc(hidden)]
     pub fn on_data(&mut self, now: Duration) {
+        self.end_wait();
+
         let Some(link) = &mut self.link else { return };
-
-        self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
-        link.healthy_probes = 0;
-
         if link.is_receiving {
             // The time between two parts of a reply does not count towards the timeout.
             self.started_at += now.saturating_sub(link.silent_since);
@@ -407,9 +402,9 @@ impl<C> Route<C> {
             link.is_receiving = false;
         }
 
-        // Further writes that are already on their way may be just as slow, so keep the peak until they are answered.
+        // Further writes that are on their way may be just as slow, so start afresh only once all are answered.
         if !exchange.may_be_committed() {
-            self.peak_healthy_probes = 0;
+            self.slowest_attempt = 0;
         }
     }
 
@@ -432,7 +427,10 @@ impl<C> Route<C> {
             }
 
             Answer::Error { code: ErrorCode::Busy, .. } if self.waits_for_leader() => {
-                self.on_busy_leader(now, answer);
+                if let Some(endpoint) = self.close_link(now, answer.into()) {
+                    endpoint.is_busy_leader = true;
+                }
+                self.endpoints.forget_probes();
                 return Ok(());
             }
             Answer::Error { code: ErrorCode::Busy, text } => format!("is busy: {text}").into(),
@@ -447,28 +445,30 @@ impl<C> Route<C> {
         Ok(())
     }
 
-    /// Like [`Route::disconnect`], but remembers that the request is waiting for a leader that is busy.
-    fn on_busy_leader(&mut self, now: Duration, answer: &Answer) {
-        if let Some(link) = self.close_link(now, answer.into()) {
-            self.endpoints.all[link.endpoint_index].is_busy_leader = true;
-            self.endpoints.forget_probes();
-        }
-    }
-
-    /// Closes the link. The next step searches for a node again, with new probes.
+    /// Closes the link, and discards the probe results, so that the next step searches for a node from scratch.
     pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
         if self.link.is_some() {
             self.close_link(now, reason);
             self.endpoints.forget_probes();
         }
     }
+
+    /// Closes the link, and starts a search. Records `reason` in the link's endpoint, and returns that.
+    fn close_link(&mut self, now: Duration, reason: NoAnswer) -> Option<&mut Endpoint<C>> {
+        let link = self.link.take()?;
+        self.search_started_at = now;
+
+        let endpoint = &mut self.endpoints.all[link.endpoint_index];
+        endpoint.set_problem(reason);
+        Some(endpoint)
+    }
 }
 
-/// Returns whether `answer` reports a failure that may not occur again if the request is resent.
+/// Returns whether `answer` reports a failure, other than "busy", that may not occur again if the request is resent.
 fn is_temporary_failure(answer: &Answer) -> bool {
-    use ErrorCode::{Busy, NoLeader, TooManyConnections, Unconfirmed};
+    use ErrorCode::{NoLeader, TooManyConnections, Unconfirmed};
     match answer {
-        Answer::Error { code: Busy | NoLeader | TooManyConnections | Unconfirmed, .. } => true,
+        Answer::Error { code: NoLeader | TooManyConnections | Unconfirmed, .. } => true,
         // The node does not know whether the write will be committed.
         Answer::Unknown { .. } => true,
         _ => answer.is_incomplete_request(),
