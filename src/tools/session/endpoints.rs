@@ -59,7 +59,7 @@ pub struct Endpoint<C> {
     pub longest_sync: Duration,
     /// Whether the client has left this node because it was slow or busy. The next search prefers other nodes, if the
     /// request allows a choice.
-    pub(super) was_slow: bool,
+    pub(super) is_avoided: bool,
     /// The node's last "not ready" reply to a local read. The next search prefers other nodes.
     pub(super) not_ready: Option<NotReady>,
     /// The term in which this node was the leader, if the client has since learned of a later leader. The next search
@@ -91,7 +91,7 @@ impl<C> Endpoint<C> {
             problem: None,
             is_busy_leader: false,
             longest_sync: Duration::ZERO,
-            was_slow: false,
+            is_avoided: false,
             not_ready: None,
             deposed_in: None,
         }
@@ -279,7 +279,7 @@ impl<C> Endpoints<C> {
             endpoint.deposed_in = None;
             endpoint.not_ready = None;
             endpoint.longest_sync = Duration::ZERO;
-            endpoint.was_slow = false;
+            endpoint.is_avoided = false;
         }
     }
 

@@ -7,7 +7,8 @@
 //! - [`endpoints`]: the state of each node address.
 //! - `probe`: a status request to one address, and its timing.
 //! - `selection`: selects the leader, or the best node for a read that needs no leader.
-//! - `link`: the connection to the selected node, and the test for whether it is broken.
+//! - `link`: the connection to the selected node, and the test for whether that node is healthy.
+//! - `reply_limit`: how long to wait for a healthy node's reply.
 //! - [`no_answer`]: the error for a request that a node did not answer or did not execute.
 //!
 //! Client operations, which produce requests and interpret the replies:
@@ -63,6 +64,7 @@ mod loss_check;
 pub mod no_answer;
 mod probe;
 pub mod question;
+mod reply_limit;
 pub mod route;
 mod selection;
 

@@ -21,14 +21,10 @@
 //!
 //! - the node rejects the request, sends an unexpected answer, or closes the connection;
 //! - another node is the leader of a newer term;
-//! - probes find the node healthy, but it still does not reply, as in the example;
+//! - probes find the node healthy, but it still does not reply, as in the example (`reply_limit.rs`);
 //! - the request does not depend on this node as the leader, and the node is frozen or another node can serve it.
 //!
-//! Two rules keep a healthy cluster from causing timeouts:
-//!
-//! - Like TCP's retransmission timer (RFC 6298 §5.5), the time limit of an attempt grows to twice the duration of the
-//!   previous one. With a fixed limit, a slow network or name server would make every attempt time out.
-//! - The overall timeout counts only waiting, not the time in which the client is suspended or receiving a reply.
+//! The overall timeout counts only waiting, not the time in which the client is suspended or receiving a reply.
 
 use std::time::Duration;
 
@@ -37,6 +33,7 @@ use super::endpoints::{Endpoint, Endpoints, NotReady, Probe, Probed, Target};
 use super::exchange::{Exchange, ReplyProgress};
 use super::link::{CHECK_INTERVAL, Link};
 use super::no_answer::{NoAnswer, NoAnswerKind};
+use super::reply_limit::ReplyLimit;
 use crate::settings::cluster::Cluster;
 use crate::types::NodeId;
 use crate::wire::client::{Answer, ErrorCode, NodeStatus, Request, SLOW_SYNC};
@@ -80,13 +77,12 @@ pub struct Route<C> {
     link: Option<Link<C>>,
     /// When the latest search has started.
     search_started_at: Duration,
-    /// How long the slowest recent attempt has waited for its node, measured in probes that found the node healthy. The
-    /// next attempt may take twice as many, before `Link::is_broken` ends it.
-    slowest_attempt: u32,
+    /// Decides when the link counts as broken.
+    reply_limit: ReplyLimit,
 
     /// The overall timeout, after which the client gives up.
     timeout: Duration,
-    /// The time from which `timeout` counts. [`Route::begin`] sets it. To exclude a period, it is moved forward by that.
+    /// The time from which `timeout` counts. [`Route::begin`] sets it, and adding a period excludes that period.
     started_at: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
@@ -102,7 +98,7 @@ impl<C> Route<C> {
             listed_ids: cluster.members().map(|(node, _)| node).collect(),
             link: None,
             search_started_at: now,
-            slowest_attempt: 0,
+            reply_limit: ReplyLimit::default(),
             timeout,
             started_at: now,
             last_tick: now,
@@ -163,6 +159,7 @@ impl<C> Route<C> {
         self.endpoints.forget_probes();
 
         self.link = Some(Link::new(endpoint_index, probed, now));
+        self.reply_limit.healthy_probes = 0;
         exchange.reconnected();
     }
 
@@ -179,8 +176,7 @@ impl<C> Route<C> {
             return false;
         }
 
-        // A frozen node must not hold up the client for the whole timeout. If another node replies quickly, the frozen
-        // one gets a tenth of the timeout, or its first probe if that takes longer.
+        // A frozen node must not hold up the client for the whole timeout. A tenth of it is enough.
         let may_skip_slow_nodes = self.waited(now) >= self.timeout / 10;
         self.endpoints.is_search_exhausted(may_skip_slow_nodes)
     }
@@ -196,14 +192,14 @@ impl<C> Route<C> {
     /// A request for one node first probes only its listed address. The other probes are rarely needed, and that of a
     /// frozen node would keep its socket open long after the request.
     fn earliest_search_probe(&self, endpoint_index: usize) -> Duration {
-        if let Target::One(node) | Target::OneAsLeader(node) = self.whom
-            && let Some(listed_index) = self.listed_ids.iter().position(|listed_id| *listed_id == node)
-            && listed_index != endpoint_index
-            && !self.endpoints.all[listed_index].has_probe_result()
-        {
-            return self.started_at + SELECTION_TIMEOUT.min(self.timeout / 2);
+        let (Target::One(node) | Target::OneAsLeader(node)) = self.whom else { return Duration::ZERO };
+        let Some(listed_index) = self.listed_ids.iter().position(|id| *id == node) else { return Duration::ZERO };
+
+        if endpoint_index == listed_index || self.endpoints.all[listed_index].has_probe_result() {
+            return Duration::ZERO;
         }
-        Duration::ZERO
+        // The listed address gets this head start once per request, not in each search.
+        self.started_at + SELECTION_TIMEOUT.min(self.timeout / 2)
     }
 
     /// Returns a step that waits until `wake_at` at the latest. With a link, the step first sends any new requests.
@@ -233,10 +229,11 @@ impl<C> Route<C> {
             return;
         }
 
-        // Count only the time before the gap, and leave at least `SUSPEND_THRESHOLD` of the timeout for another attempt.
+        // Count only the time before the gap.
         let waited_before = self.waited(now).saturating_sub(gap);
-        let waited = waited_before.min(self.timeout.saturating_sub(SUSPEND_THRESHOLD));
-        self.started_at = now - waited;
+        // If the timeout had almost passed, count less, to leave time for another attempt.
+        let max_waited = self.timeout.saturating_sub(SUSPEND_THRESHOLD);
+        self.started_at = now - waited_before.min(max_waited);
 
         self.restart_waiting(now);
     }
@@ -261,27 +258,19 @@ impl<C> Route<C> {
         }
 
         let probed_endpoint = &self.endpoints.all[probed_index];
-        let reason_to_leave = if let Some(status) = probed_endpoint.status()
+        if let Some(status) = probed_endpoint.status()
             && let Some(leader) = self.newer_leader(link, status)
         {
             // There has been an election. The next search must not choose the old leader again.
             let reason = format!("did not answer, and {leader} is now the leader of term {}", status.term);
             self.endpoints.all[link.endpoint_index].deposed_in = Some(link.status.term);
-            Some(reason.into())
+            self.leave_node(now, reason.into());
         } else if probed_index == link.endpoint_index {
-            self.on_probe_of_connected_node()
+            self.on_probe_of_connected_node(now);
         } else if self.is_better_than_link(link, probed_endpoint) {
-            // The connected node is silent, and the probed one can take over. The next search prefers it.
-            self.endpoints.all[link.endpoint_index].was_slow = true;
-            Some(NoAnswerKind::Silent.into())
-        } else {
-            None
-        };
-
-        // Unlike `disconnect`, this keeps the probe results: one of them may hold the connection to the next node.
-        if let Some(reason) = reason_to_leave {
-            self.end_wait();
-            self.close_link(now, reason);
+            // The connected node is silent, and the probed one can take over.
+            self.endpoints.all[link.endpoint_index].is_avoided = true;
+            self.leave_node(now, NoAnswerKind::Silent.into());
         }
     }
 
@@ -297,25 +286,29 @@ impl<C> Route<C> {
         if is_newer { Some(leader) } else { None }
     }
 
-    /// Counts the probe. Returns a reason to leave the node if the probe has failed, or if the node has been healthy for
-    /// too long without replying.
-    fn on_probe_of_connected_node(&mut self) -> Option<NoAnswer> {
+    /// Closes the link if the node has failed its probe, or if it has been healthy for too long without replying.
+    fn on_probe_of_connected_node(&mut self, now: Duration) {
         let waits_for_leader = self.waits_for_leader();
-        let link = self.link.as_mut()?;
+        let Some(link) = &mut self.link else { return };
         let endpoint = &self.endpoints.all[link.endpoint_index];
 
         let Some(probed) = endpoint.probed() else {
             // The probe has failed. Stay anyway if the request needs this node as the leader: a frozen leader may
             // resume, and no other node can help until there is an election.
-            return if waits_for_leader { None } else { endpoint.problem.clone() };
+            if !waits_for_leader && let Some(probe_error) = endpoint.problem.clone() {
+                self.leave_node(now, probe_error);
+            }
+            return;
         };
 
-        link.record_probe(probed);
-        if !link.is_broken(self.slowest_attempt, self.timeout) {
-            return None;
+        let is_healthy = link.record_probe(probed);
+        if is_healthy {
+            self.reply_limit.healthy_probes += 1;
         }
-        let kind = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
-        Some(kind.into())
+        if self.reply_limit.is_reached(link.is_linearizable_read, self.timeout) {
+            let kind = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
+            self.leave_node(now, kind.into());
+        }
     }
 
     /// Returns whether the latest probe of `candidate` suggests that it would reply sooner than the connected node.
@@ -330,15 +323,13 @@ impl<C> Route<C> {
             Target::One(_) | Target::OneAsLeader(_) => false,
         };
         let is_syncing = syncing.is_some_and(|sync_time| sync_time > Duration::ZERO);
-        can_serve && !candidate.was_slow && !is_syncing
+        can_serve && !candidate.is_avoided && !is_syncing
     }
 
-    /// Records how long the client has waited for the connected node, when data arrives or it stops waiting.
-    fn end_wait(&mut self) {
-        if let Some(link) = &mut self.link {
-            self.slowest_attempt = self.slowest_attempt.max(link.healthy_probes);
-            link.healthy_probes = 0;
-        }
+    /// Closes the link, but keeps the probe results: one of them may hold the connection to the next node.
+    fn leave_node(&mut self, now: Duration, reason: NoAnswer) {
+        self.reply_limit.end_wait();
+        self.close_link(now, reason);
     }
 }
 
@@ -372,9 +363,9 @@ impl<C> Route<C> {
     /// Records that some bytes of a reply have arrived.
     #[doc(hidden)]
     pub fn on_data(&mut self, now: Duration) {
-        self.end_wait();
-
         let Some(link) = &mut self.link else { return };
+        self.reply_limit.end_wait();
+
         if link.is_receiving {
             // The time between two parts of a reply does not count towards the timeout.
             self.started_at += now.saturating_sub(link.silent_since);
@@ -385,15 +376,15 @@ impl<C> Route<C> {
 
     /// Records that the connected node is busy or not ready, so that the next search prefers other nodes.
     fn record_not_ready(&mut self, now: Duration, reason: &str) {
-        let Some(link) = &self.link else { return };
-        let endpoint = &mut self.endpoints.all[link.endpoint_index];
+        let Some(index) = self.connected_index() else { return };
+        let endpoint = &mut self.endpoints.all[index];
 
         match self.whom {
             Target::Anybody | Target::One(_) => {
                 endpoint.not_ready = Some(NotReady { received_at: now, reason: reason.to_owned() });
             }
             // If this is a busy follower, ask another one for the leader's address.
-            Target::Leader | Target::OneAsLeader(_) => endpoint.was_slow = true,
+            Target::Leader | Target::OneAsLeader(_) => endpoint.is_avoided = true,
         }
     }
 
@@ -404,13 +395,15 @@ impl<C> Route<C> {
 
         // Further writes that are on their way may be just as slow, so start afresh only once all are answered.
         if !exchange.may_be_committed() {
-            self.slowest_attempt = 0;
+            self.reply_limit = ReplyLimit::default();
         }
     }
 
     /// Handles an answer that the exchange did not expect. If a retry can help, disconnects, which causes the retry.
     /// Otherwise returns an error.
     fn retry_or_fail(&mut self, now: Duration, answer: &Answer) -> Result<(), String> {
+        let is_busy_leader = self.waits_for_leader() && matches!(answer, Answer::Error { code: ErrorCode::Busy, .. });
+
         let reason: NoAnswer = match answer {
             Answer::Redirect { leader, address } => {
                 if self.whom != Target::Leader {
@@ -426,13 +419,7 @@ impl<C> Route<C> {
                 format!("says that {leader} is the leader").into()
             }
 
-            Answer::Error { code: ErrorCode::Busy, .. } if self.waits_for_leader() => {
-                if let Some(endpoint) = self.close_link(now, answer.into()) {
-                    endpoint.is_busy_leader = true;
-                }
-                self.endpoints.forget_probes();
-                return Ok(());
-            }
+            _ if is_busy_leader => answer.into(),
             Answer::Error { code: ErrorCode::Busy, text } => format!("is busy: {text}").into(),
             _ if is_temporary_failure(answer) => answer.into(),
             Answer::Error { .. } => return Err(format!("answered: {answer}")),
@@ -441,7 +428,10 @@ impl<C> Route<C> {
             _ => format!("sent an unexpected answer: {answer}").into(),
         };
 
-        self.disconnect(now, reason);
+        if let Some(index) = self.connected_index() {
+            self.disconnect(now, reason);
+            self.endpoints.all[index].is_busy_leader = is_busy_leader;
+        }
         Ok(())
     }
 
@@ -453,14 +443,11 @@ impl<C> Route<C> {
         }
     }
 
-    /// Closes the link, and starts a search. Records `reason` in the link's endpoint, and returns that.
-    fn close_link(&mut self, now: Duration, reason: NoAnswer) -> Option<&mut Endpoint<C>> {
-        let link = self.link.take()?;
+    /// Records why the connected node has not served the request, and starts a search.
+    fn close_link(&mut self, now: Duration, reason: NoAnswer) {
+        let Some(link) = self.link.take() else { return };
+        self.endpoints.all[link.endpoint_index].set_problem(reason);
         self.search_started_at = now;
-
-        let endpoint = &mut self.endpoints.all[link.endpoint_index];
-        endpoint.set_problem(reason);
-        Some(endpoint)
     }
 }
 
@@ -475,7 +462,7 @@ fn is_temporary_failure(answer: &Answer) -> bool {
     }
 }
 
-// Reading the state, mostly to explain a delay or a timeout to the user.
+// Reading the state.
 impl<C> Route<C> {
     pub fn connection(&mut self) -> Option<&mut C> {
         self.link.as_mut().map(|link| &mut link.connection)
@@ -487,8 +474,11 @@ impl<C> Route<C> {
 
     /// Returns the address of the connected node.
     pub fn address(&self) -> Option<&str> {
-        let link = self.link.as_ref()?;
-        Some(&self.endpoints.all[link.endpoint_index].address)
+        Some(&self.endpoints.all[self.connected_index()?].address)
+    }
+
+    fn connected_index(&self) -> Option<usize> {
+        self.link.as_ref().map(|link| link.endpoint_index)
     }
 
     /// Returns the status of the connected node, which may be as old as the connection.
@@ -523,17 +513,12 @@ impl<C> Route<C> {
     /// Returns the node whose slow disk is delaying the request, if any.
     pub fn slow_disk(&self) -> Option<NodeId> {
         let endpoints = &self.endpoints.all;
-        let is_suspect = |index: usize| self.may_wait_for_disk_of(index) && self.is_slow(&endpoints[index]);
+        let suspects =
+            (0..endpoints.len()).filter(|&index| self.may_wait_for_disk_of(index) && self.is_slow(&endpoints[index]));
 
         // Prefer the connected node: the request always waits for its disk, but not for every follower's.
-        if let Some(link) = &self.link
-            && is_suspect(link.endpoint_index)
-        {
-            return endpoints[link.endpoint_index].node;
-        }
-
-        let suspects = (0..endpoints.len()).filter(|&index| is_suspect(index));
-        let slowest = suspects.max_by_key(|&index| endpoints[index].longest_sync)?;
+        let slowest =
+            suspects.max_by_key(|&index| (self.connected_index() == Some(index), endpoints[index].longest_sync))?;
         endpoints[slowest].node
     }
 
@@ -543,9 +528,7 @@ impl<C> Route<C> {
             // A leader depends on its followers' disks too. But without a majority, no disk is to blame.
             Target::Leader => self.endpoints.majority_is_up(),
             Target::OneAsLeader(_) => self.endpoints.majority_is_up() && self.link.is_some(),
-            Target::Anybody | Target::One(_) => {
-                self.link.as_ref().is_some_and(|link| link.endpoint_index == endpoint_index)
-            }
+            Target::Anybody | Target::One(_) => self.connected_index() == Some(endpoint_index),
         }
     }
 
