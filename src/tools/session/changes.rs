@@ -20,6 +20,13 @@
 //! - it is certain that no unanswered change was applied, which `on_session_rejected` decides, and
 //! - the cluster still has the client's last committed change, which a read then finds out: the *loss check*.
 //!
+//! | the oldest change was | an earlier change is committed | next connection | result |
+//! |---|---|---|---|
+//! | sent once | no | opens a session | the changes are resent |
+//! | sent once | yes | loss check, opens a session | the same, or a failure if that change is lost |
+//! | sent again after no reply | no | none | failure |
+//! | sent again after no reply | yes | loss check | failure, whose message says whether that change is lost |
+//!
 //! The client notices a restore only when it sends its next change, so not at all if it has no further changes.
 
 use std::collections::VecDeque;
@@ -70,8 +77,7 @@ enum SessionState {
     Needed,
     /// Holds the session id, and the sequence number of the oldest pending change.
     Open(Session),
-    /// The store has rejected the session, and may have applied the oldest change before. That change will fail, as
-    /// soon as the loss check has shown which error to give.
+    /// The last row of the table above: only the loss check is left, and the oldest change then fails.
     Expired,
 }
 
@@ -96,7 +102,7 @@ pub enum Outcome {
     /// The change would exceed the size limit of a key's list or of the whole store. Includes the node's message.
     Full(Change, String),
     /// Either the session expired after the change was sent, so it is unknown whether it was applied, or the cluster
-    /// has lost an earlier change. The message says which. The change stays in the queue, so stop using that.
+    /// has lost an earlier change. The message says which. No further change of this queue can succeed.
     SessionExpired(Change, String),
 }
 
@@ -171,9 +177,9 @@ impl Exchange for Changes {
     fn reconnected(&mut self) {
         self.in_flight = 0;
         self.loss_check = match self.session {
-            // This session has committed a change, so the store detects a loss by the gap in the sequence numbers.
+            // The store has used numbers of this session, so it detects a loss by the gap in them.
             SessionState::Open(oldest) if oldest.seq != FIRST_SEQ => None,
-            // Any committed change is from an earlier session, so the client must check for it with a read.
+            // The session is new, or there is none. A committed change is then from an earlier one, and needs a read.
             _ => self.last_committed.clone().map(LossCheck::new),
         };
     }
@@ -219,9 +225,11 @@ impl Exchange for Changes {
 impl Changes {
     /// Returns the request that opens a session, unless it is already in flight.
     fn request_session(&mut self) -> Vec<Request> {
-        let is_already_sent = self.in_flight > 0;
+        if self.in_flight > 0 {
+            return Vec::new();
+        }
         self.in_flight = 1;
-        if is_already_sent { Vec::new() } else { vec![Request::Session] }
+        vec![Request::Session]
     }
 
     /// Returns a request for each pending change that is not yet in flight on this connection, and marks it as sent.
@@ -308,11 +316,10 @@ impl Changes {
 
 // A rejected session.
 impl Changes {
-    /// Decides whether the pending changes move to a new session, or the oldest one fails. This also happens in a
-    /// healthy cluster: the store evicts idle sessions once it has about a thousand, and a lagging node can reject a new
-    /// one.
+    /// Chooses the row of the table at the top of this file. This also happens in a healthy cluster: the store evicts
+    /// idle sessions once it has about a thousand, and a lagging node can reject a new one.
     fn on_session_rejected(&mut self, message: String) -> ReplyProgress<Outcome> {
-        // The count includes the copy that the store has just rejected.
+        // Each earlier attempt that got no reply has left a live copy, besides the one that is rejected now.
         let was_only_copy = self.pending[0].live_copies == 1;
         if was_only_copy {
             // The oldest change was not applied. The store applies changes in order, so no later one was either.
