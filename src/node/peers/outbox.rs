@@ -14,7 +14,7 @@ pub enum OutboxItem {
     Rest(Vec<u8>),
     /// This node's *hello*, its handshake line, has changed and must be sent again.
     HelloChanged,
-    /// The peer has closed this connection.
+    /// This connection has been closed, normally by the peer.
     Closed(Arc<TcpStream>),
     /// The peer has just connected to this node, so it is up, and may have restarted.
     PeerSaidHello,
@@ -28,8 +28,8 @@ pub enum OutboxItem {
 /// A message that waits to be sent.
 pub struct Outgoing {
     pub payload: Payload,
-    /// A node that has lost its data is ignored until a log entry *readmits* it. This is the last such entry that this
-    /// node's hello named when the message was queued, or zero. The message must not follow a hello with a newer one.
+    /// A node that has lost its data is ignored until a log entry *readmits* it. This is the last entry that had
+    /// readmitted this node when the message was queued, or zero. `send_loop` needs it to drop outdated messages.
     pub readmission: EntryId,
 }
 

@@ -37,7 +37,7 @@ pub(super) struct SendLoop<'a> {
     pub reply_timeout: Duration,
 
     pub outbound: &'a Outbound,
-    /// The entry that this node's newest hello on this connection names as its readmission. See `add_to_batch`.
+    /// The newest readmission that a hello of this node may have named on this connection. See `add_to_batch`.
     pub announced_readmission: EntryId,
     pub connected_at: Instant,
     /// Encoded messages that have not been written yet.
@@ -45,7 +45,7 @@ pub(super) struct SendLoop<'a> {
 }
 
 impl SendLoop<'_> {
-    /// Sends queued messages. Returns `Ok` when the peer closes the connection, or an error if this node abandons it.
+    /// Sends queued messages. Returns `Ok` when the connection has been closed, or an error if this loop abandons it.
     pub fn run(mut self) -> Result<(), Reason> {
         let mut items = Vec::new();
         loop {
