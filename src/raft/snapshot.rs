@@ -1,7 +1,7 @@
 //! The InstallSnapshot RPC (§7, Figure 13).
 //!
-//! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The *raft loop*, which calls it, reads and writes
-//! the files. The leader sends one chunk at a time, and resends a lost one with a heartbeat.
+//! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The *raft loop*, which calls it, reads and
+//! writes the files. The leader sends one chunk at a time, and resends a lost one with a heartbeat.
 //!
 //! On the follower, `on_install_snapshot` passes each chunk to the raft loop, which reports back in a later step:
 //!
@@ -11,8 +11,8 @@
 //! | the snapshot is complete | `on_snapshot_stored` | as to a successful AppendEntries, after installing it |
 //! | the snapshot is discarded | `on_snapshot_discarded` | 0 bytes stored, so the leader starts again |
 //!
-//! Extension (`divergence.rs`): after a restore from backups, even committed entries can differ between nodes. To detect
-//! that, a snapshot carries the checksum (`sum`) of the leader's log up to its last entry.
+//! Extension (`divergence.rs`): after a restore from backups, even committed entries can differ between nodes. To
+//! detect that, a snapshot carries the checksum (`sum`) of the leader's log up to its last entry.
 
 use std::sync::Arc;
 
@@ -76,6 +76,7 @@ impl Raft {
         }
 
         // 2. "Create new snapshot file if first chunk (offset is 0)." This abandons the transfer of any other snapshot.
+        //    A chunk without data only asks how much is stored.
         let is_first_chunk = offset == 0 && !data.is_empty();
         if is_first_chunk && !self.is_receiving(meta) {
             let text = format!("receiving through {} from leader {leader}: {} bytes", meta.last, meta.bytes);

@@ -26,25 +26,28 @@ impl Raft {
         // Index 0, the start of every log, always has term 0.
         let is_short_log_report = request.prev.term == NO_ENTRY_TERM && request.prev.index > 0;
         // All logs match at index 0. And an old release sends no checksum: it assumes that committed entries match.
-        let needs_comparison = request.last_index() > 0 && request.checksum.is_some();
+        let is_assumed_to_match = request.last_index() == 0 || request.checksum.is_none();
 
         if is_short_log_report {
+            // Step 3.
             self.on_short_leader_log(leader, request.prev.index);
             None
         } else if request.last_index() >= base.index {
+            // The normal case.
             Some(skip_through(base.index, request))
-        } else if needs_comparison {
-            self.request_entries_after_snapshot(leader, request.prev, request.round);
-            None
-        } else {
+        } else if is_assumed_to_match {
             // The snapshot covers the whole request, so there is nothing to append. This empty one always matches.
             Some(AppendEntries { prev: base, entries: Vec::new(), checksum: None, ..request })
+        } else {
+            // Step 1.
+            self.request_entries_after_snapshot(leader, request.prev, request.round);
+            None
         }
     }
 
     /// Step 1, on the follower. `prev` and `round` are from the leader's request.
     pub(in crate::raft) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
-        // An ordinary rejection asks for an index at or before `prev`, so the leader can tell the two apart.
+        // The leader recognizes this step by the index, which is after `prev`. In an ordinary rejection, it is not.
         let next_index = self.log.base().index + 1;
         self.send(leader, Body::Rejected { prev, conflict: Conflict::Lacks(next_index), round });
     }
@@ -75,8 +78,8 @@ impl Raft {
             return;
         }
 
-        // The rejection must answer the latest request, or a chunk of the snapshot that the leader is sending. It is
-        // also late if the follower has since acknowledged `snapshot_index`.
+        // Ignore a late rejection. A current one answers the latest request or a chunk of a snapshot, and the follower
+        // has not acknowledged `snapshot_index` since.
         let is_current = progress.is_in_snapshot_mode() || progress.rejection_is_current(prev_index);
         if is_current && progress.match_index < snapshot_index {
             // The leader's own snapshot may end even later.
@@ -87,7 +90,8 @@ impl Raft {
 
     /// Step 3, on the follower. The leader has no entry at `index`.
     fn on_short_leader_log(&mut self, leader: NodeId, index: Index) {
-        // The report may have been meant for an earlier process of this node, which had more data.
+        // The report proves a divergence only if that entry is committed here. It is, unless this node has lost data
+        // since step 1.
         if index > self.known_committed() {
             return;
         }

@@ -11,6 +11,9 @@
 //!
 //! `diverged_at` only remembers the latest refusal, for the node's status and to avoid more ERROR lines. It is cleared
 //! once a leader's log matches up to that index, or this node becomes the leader.
+//!
+//! `compares_contents` is always true on a real node. Tests and puzzles turn it off to get the paper's behaviour: no
+//! checksums, no comparison of entries, and no reply to a refused request.
 
 use crate::raft::ready::AppendEntries;
 use crate::raft::state::Raft;
@@ -36,7 +39,6 @@ impl Raft {
         leader: NodeId,
         mut request: AppendEntries,
     ) -> Option<AppendEntries> {
-        // Only tests and puzzles turn `compares_contents` off. Treat the request like an old release's, with no checksum.
         if !self.config.rules.compares_contents() {
             request.checksum = None;
         }
@@ -115,6 +117,7 @@ impl Raft {
 impl Raft {
     /// The leader's log differs from this one at or before `leader_entry`.
     pub(in crate::raft) fn refuse_entry(&mut self, leader: NodeId, leader_entry: EntryId) {
+        // If the snapshot has replaced this node's entry, name the snapshot's last one.
         let own = self.log.id(leader_entry.index).unwrap_or(self.log.base());
         let description = if own == leader_entry {
             format!("both have {own}, but with different strings at or before it")
@@ -144,7 +147,7 @@ impl Raft {
         self.diverged_at = Some(index);
 
         // Without any reply, the leader would take the connection for dead. It counts this one neither as an
-        // acknowledgement nor as contact with a follower. The message must name the leader's data directory (`disk`).
+        // acknowledgement nor as contact with a follower. Its format requires the id of the leader's data directory.
         if self.config.rules.compares_contents()
             && let Some(leader_disk) = self.last_trusted_disk_of(leader)
         {
