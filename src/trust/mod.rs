@@ -162,20 +162,21 @@ impl Trust {
 
     fn record_trusted_sender(&mut self, hello: &Hello) -> SenderTrust {
         let node = hello.node;
-        self.untrusted_hellos.remove(&node);
+        let known = self.trusted_hellos.get(&node).copied();
 
-        let known = self.trusted_hellos.entry(node).or_insert(*hello);
-        if hello.disk.id != known.disk.id {
-            *known = *hello;
+        if known.is_some_and(|known| known.disk.id != hello.disk.id) {
+            // This is a new process, so a refusal by the old one no longer counts.
             self.clear_distrust(node);
+            self.trusted_hellos.insert(node, *hello);
             return SenderTrust::Replaced;
         }
 
         // Two nodes have two connections, one in each direction, so a hello from before the peer learned of its
         // readmission may arrive after a newer one. Keep the newer one.
-        if hello.disk.since >= known.disk.since {
-            *known = *hello;
+        if known.is_none_or(|known| known.disk.since <= hello.disk.since) {
+            self.trusted_hellos.insert(node, *hello);
         }
+        self.untrusted_hellos.remove(&node);
         SenderTrust::Trusted
     }
 
@@ -185,7 +186,7 @@ impl Trust {
         self.trusted_hellos.get(&peer).map(|hello| hello.disk.id)
     }
 
-    /// Returns false if so many connected peers have lost their disks that no Readmit can be committed.
+    /// Returns whether the nodes that this one does not ignore are a majority, which a Readmit needs for its commit.
     fn has_trusted_majority(&self) -> bool {
         let size = self.local.size as usize;
         size - self.untrusted_hellos.len() >= majority(size)
@@ -204,34 +205,30 @@ impl Trust {
 
     /// Returns the nodes that the answer to `status` lists as untrusted, each with the reason.
     pub fn untrusted(&self, log: &DiskEntries) -> Vec<(NodeId, Distrust)> {
-        let mut nodes = Vec::new();
-        for node in (1..=self.local.size).map(NodeId) {
-            if let Err(reason) = self.status_of(node, log) {
-                nodes.push((node, reason));
-            }
-        }
-        nodes
+        let nodes = (1..=self.local.size).map(NodeId);
+        nodes.filter_map(|node| Some((node, self.reason_to_list(node, log)?))).collect()
     }
 
-    /// Returns the reason to list the node, as an error. Besides an ignored node, `status` lists one whose disk is not
-    /// registered yet, or whose readmission is not complete.
-    fn status_of(&self, node: NodeId, log: &DiskEntries) -> Result<(), Distrust> {
+    /// Besides the ignored nodes, `status` lists those that are not registered yet, or not completely readmitted.
+    fn reason_to_list(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
+        // An ignored peer.
         if let Some(hello) = self.untrusted_hellos.get(&node) {
-            return self.check_hello(hello, log);
-        }
-        if node == self.local.node {
-            self.check_hello(&self.hello(), log)?;
+            return self.check_hello(hello, log).err();
         }
 
-        let Some(registered) = self.identity.disks.get(&node) else { return Err(Distrust::NotNamed) };
+        // This node itself, if its own log distrusts its disk.
+        if node == self.local.node
+            && let Err(reason) = self.check_hello(&self.hello(), log)
+        {
+            return Some(reason);
+        }
 
-        // A peer does not vote until its Readmit is committed, and it has learned that.
+        let Some(registered) = self.identity.disks.get(&node) else { return Some(Distrust::NotNamed) };
+
+        // A node does not vote until its Readmit is committed, and it has learned that.
         let is_pending = self.registry(log).pending_readmit_of(node).is_some();
         let is_unaware = self.trusted_hellos.get(&node).is_some_and(|hello| hello.disk.since < registered.since);
-        if is_pending || is_unaware {
-            return Err(Distrust::BeingReadmitted);
-        }
-        Ok(())
+        if is_pending || is_unaware { Some(Distrust::BeingReadmitted) } else { None }
     }
 
     /// Returns the error message to log about the untrusted sender `from`.
@@ -239,7 +236,7 @@ impl Trust {
         if reason == Distrust::OtherCluster {
             let error = match self.data_dir {
                 Some(_) => from.cluster_mismatch(&self.hello()),
-                // Only a simulated node has no directory. It keeps an older wording, so that saved runs replay unchanged.
+                // Only a simulated node has no directory. It keeps an older text, so that saved runs do not change.
                 None => from.mismatch_with(&self.hello(), "start each node with its own data directory, or"),
             };
             // The two cluster ids differ, so there always is a message.

@@ -1,8 +1,13 @@
 //! Whether this node may vote and serve reads with its own disk. `mod.rs` explains the terms.
 //!
-//! A node that has lost its disk can learn that in two ways: from its own log, if that registers another disk, or from
-//! a peer's *refusal*. A refusal counts until one of these events suggests that it is outdated. Ending one too
-//! early is safe: the peer still ignores this node, and repeats the refusal when it gets this node's next message.
+//! A node that has lost its disk can learn that in two ways. If its own log registers another disk, it neither votes
+//! nor serves reads. Otherwise it depends on its peers' *refusals*, which have two effects:
+//!
+//! - It does not vote, unless it has a cluster id. With one, it has committed entries, and judges by those.
+//! - It serves no reads. If there is a leader, only the leader's refusal has that effect.
+//!
+//! A refusal lasts until one of these events suggests that it is outdated. If it is not, the peer repeats it when it
+//! gets this node's next message.
 //!
 //! | event | which refusals end | function |
 //! |---|---|---|
@@ -49,8 +54,8 @@ impl Trust {
         Some((text, must_stop))
     }
 
-    /// Calls `clear_distrust` if the peer's hello has changed. A repeated or late hello must not do
-    /// that: it would erase the peer's refusal, which may have overtaken it on the other connection.
+    /// Calls `clear_distrust`, unless the peer was already trusted with this hello or a newer one. Such a hello must
+    /// not erase the peer's refusal, which may have overtaken it on the other connection.
     pub(crate) fn clear_distrust_if_changed(&mut self, hello: &Hello) {
         let has_changed = self.trusted_hellos.get(&hello.node).is_none_or(|known| {
             let has_joined_cluster = hello.cluster.is_some() && hello.cluster != known.cluster;
@@ -97,7 +102,6 @@ impl Trust {
 
     /// Returns false if this node's data may be incomplete, so that it must not answer reads from it.
     pub(crate) fn may_serve_reads(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
-        // Here a refusal counts even with a cluster id. But if there is a leader, only its own does: it knows best.
         let is_refused = match leader {
             Some(leader) => self.refused_by.contains(&leader),
             None => !self.refused_by.is_empty(),
@@ -109,8 +113,8 @@ impl Trust {
         self.check_hello(&self.hello(), log).is_ok()
     }
 
-    /// Returns true if a refusal stops this node from voting, which is the case until it has a cluster id. Otherwise
-    /// two of three nodes that have lost their disks could elect one of themselves, and form a second cluster.
+    /// Returns true if a refusal stops this node from voting, which is the case until it has a cluster id. Without this
+    /// rule, two of three nodes that have lost their disks could elect one of themselves, and form a second cluster.
     fn believes_refusals(&self) -> bool {
         let knows_cluster = self.identity.cluster.is_some();
         self.rules.believes_refusal(knows_cluster)

@@ -12,10 +12,9 @@ impl Trust {
     /// Returns the command that registers the unregistered disks: the leader's own, and those that it has seen in
     /// hellos. Returns `None` if there are none, and the cluster already has an id.
     pub fn disks_to_register(&self, log: &DiskEntries) -> Option<Command> {
-        // The cluster id may come from an uncommitted entry. That is safe: a leader's log contains all entries that
-        // were committed in earlier terms. If a later leader has committed another id, this leader cannot commit its
-        // own.
         let registry = self.registry(log);
+        // This id may not be committed yet. If another one is committed instead, this leader has been deposed, and can
+        // commit nothing that it appends here.
         let cluster = registry.cluster();
 
         let mut disks = BTreeMap::new();
@@ -61,8 +60,8 @@ impl Trust {
             return Readmission::AskLeader;
         }
 
-        // As with membership changes (thesis §4.1), only one may be in progress. With two nodes excluded, too few might
-        // remain to commit either entry.
+        // As with membership changes (thesis §4.1), only one may be in progress. With two nodes excluded, too few
+        // might remain to commit either entry.
         if let Some(other) = self.registry(log).node_being_readmitted() {
             return Readmission::Cannot(format!(
                 "{other} is already being readmitted; wait until a majority of the other nodes has committed that"
@@ -133,8 +132,8 @@ impl Trust {
     /// Returns whether a vote from the peer `from` counts in `term`: only if the peer was never readmitted, or was
     /// readmitted in an earlier term.
     ///
-    /// For a candidate that counts votes, this check is redundant: it has already reached the term of the Readmit
-    /// entry, so its elections are in later terms anyway.
+    /// A candidate has already reached the term of the Readmit entry, so its elections are in later terms anyway. It
+    /// checks this all the same, because the extension has no proof.
     pub fn vote_counts(&self, from: NodeId, term: Term) -> bool {
         self.identity.last_readmission(from).term < term
     }

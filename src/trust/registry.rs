@@ -41,9 +41,9 @@ impl Registry<'_> {
             //
             // A later term does not prove that 7@2 is gone: if another node has it, a later leader may still commit it,
             // as in Figure 8. So the sender's disk is checked below, and Raft checks its term and its log as usual.
-            let is_abandoned = log_term > pending_readmit.term;
+            let has_later_term = log_term > pending_readmit.term;
 
-            if !is_committed && !is_abandoned {
+            if !is_committed && !has_later_term {
                 return Err(Distrust::BeingReadmitted);
             }
         }
@@ -62,7 +62,7 @@ impl Registry<'_> {
 
     /// Returns the cluster id, even if its entry is not yet committed.
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.committed.cluster.or_else(|| self.registrations().find_map(|names| names.cluster))
+        self.committed.cluster.or_else(|| self.names_entries().find_map(|names| names.cluster))
     }
 
     /// Returns the node's registered disk, even if the registration is not yet committed. A pending Readmit does not
@@ -70,12 +70,12 @@ impl Registry<'_> {
     pub fn disk_of(&self, node: NodeId) -> Option<DiskId> {
         match self.committed.disks.get(&node) {
             Some(disk) => Some(disk.id),
-            None => self.registrations().find_map(|names| names.disks.get(&node).copied()),
+            None => self.names_entries().find_map(|names| names.disks.get(&node).copied()),
         }
     }
 
-    /// Returns the contents of the entries that register disks, oldest first.
-    fn registrations(&self) -> impl Iterator<Item = &Names> {
+    /// Returns the contents of the `Names` entries, which register disks, oldest first.
+    fn names_entries(&self) -> impl Iterator<Item = &Names> {
         self.log.values().filter_map(|entry| match &entry.command {
             Command::Names(names) => Some(names.as_ref()),
             _ => None,

@@ -21,9 +21,9 @@ use crate::types::{Command, DiskId, EntryId, Hello, Identity, Index, NodeId, Rec
 impl Raft {
     /// Returns the handshake line that this node sends on each connection, and again whenever it changes.
     ///
-    /// The hello changes at a readmission: `disk.since` then names that entry, and the peers trust all that follows it.
-    /// Suppose that this node has granted a vote before, with an empty log. That vote must not arrive after the new
-    /// hello, so the program that runs `Raft` must follow two rules:
+    /// Suppose that a node loses its disk, and grants a vote with an empty log. Its peers ignore the vote. The node is
+    /// then readmitted, and its hello names that entry in `disk.since`. If the vote arrived after this new hello, the
+    /// peers would count it. So the program that runs `Raft` must follow two rules:
     ///
     /// 1. **The messages of a step belong to the hello from before that step.** Announce a changed hello only after the
     ///    step is synced, and its messages are sent.
@@ -92,7 +92,7 @@ impl Raft {
     /// Handles a peer's `Refused`: the peer refuses this node, and expects it to have `disk`.
     pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
         let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.registrations()) else {
-            // This node's own log already says the same, or the message is not about the disk.
+            // This node's own log already says the same, or the message reports a conflicting log (`divergence.rs`).
             return;
         };
 
@@ -115,8 +115,6 @@ impl Raft {
 
     /// Checks that this node may vote in `term`, for itself or for another node. It may not if its disk is untrusted,
     /// or was readmitted in that term or a later one: it may already have voted with the lost disk.
-    ///
-    /// The next three functions apply this to an election that this node has started, to a peer's, and to a new one.
     fn check_may_vote(&self, term: Term) -> Result<(), Reason> {
         self.trust.may_vote_in(term, self.log.registrations())
     }
