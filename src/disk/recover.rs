@@ -5,8 +5,8 @@
 //! `snapshot.N` replaces all files before `wal.N`.
 //!
 //! A *batch* is a group of records that is written and synced together. The first batch of a file is its *header*. In
-//! every file but `wal.1`, the second is the *opening batch*. It names the file's *base*, the entry after which the file
-//! continues the log.
+//! every file but `wal.1`, the second is the *opening batch*. It names the file's *base*, the entry after which the
+//! file continues the log.
 //!
 //! A crash can damage only what the node wrote last. Recovery removes such damage, and fails at any other.
 
@@ -72,7 +72,7 @@ pub(super) struct Replay {
     last: u64,
     /// The term, the vote and the log, after the files read so far.
     pub(super) state: Persistent,
-    /// The rest of the result so far. [`Replay::finish`] adds `state` to it.
+    /// The rest of the result so far, in which `log` describes the last accepted file. `finish` adds `state` to it.
     result: Recovered,
 }
 
@@ -128,8 +128,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Returns the name of a file that was written after the damaged part was synced. If there is one, the damage is not
-    /// from a crash.
+    /// Returns the name of a file that was written after the damaged part was synced. If there is one, the damage is
+    /// not from a crash.
     fn file_written_later(&self, number: u64, condition: Condition) -> Option<String> {
         match condition {
             Condition::Intact => None,

@@ -76,7 +76,7 @@ impl Raft {
         }
 
         // 2. "Create new snapshot file if first chunk (offset is 0)." This abandons the transfer of any other snapshot.
-        //    A chunk without data only asks how much is stored.
+        //    A chunk without data is never stored. It is only answered.
         let is_first_chunk = offset == 0 && !data.is_empty();
         if is_first_chunk && !self.is_receiving(meta) {
             let text = format!("receiving through {} from leader {leader}: {} bytes", meta.last, meta.bytes);

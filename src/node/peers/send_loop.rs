@@ -119,8 +119,7 @@ impl SendLoop<'_> {
 
             OutboxItem::FaultsChanged => self.link.reply_timer.on_faults_changed(faults),
             OutboxItem::HoldAction(command) => {
-                let released = self.delayed.apply(command);
-                for message in released {
+                for message in self.delayed.apply(command) {
                     self.release(message, faults);
                 }
             }
@@ -171,8 +170,8 @@ impl SendLoop<'_> {
 impl SendLoop<'_> {
     fn add_to_batch(&mut self, outgoing: Outgoing) {
         // A node that has lost its data is ignored until a log entry *readmits* it. It then names that entry in a new
-        // hello, and the peer trusts all that follows. That hello can overtake a message, during a reconnect or a fault.
-        // Drop such a message: it may be a vote that this node granted with an empty log.
+        // hello, and the peer trusts all that follows. That hello can overtake a message, during a reconnect or a
+        // fault. Drop such a message: it may be a vote that this node granted with an empty log.
         if outgoing.readmission < self.announced_readmission {
             return;
         }
@@ -217,8 +216,7 @@ impl SendLoop<'_> {
         let result = write_with_retry(&self.outbound.stream, bytes, |stalled_for| self.should_retry_write(stalled_for));
         if let Err(error) = result {
             let has_reconnected = self.link.has_connected_since(started);
-            let reason = if has_reconnected { Reason::ConnectedAgain } else { disconnect_reason(&error) };
-            return Err(reason);
+            return Err(if has_reconnected { Reason::ConnectedAgain } else { disconnect_reason(&error) });
         }
 
         self.link.record_written(bytes.len());

@@ -1,8 +1,8 @@
 //! How long the client waits for a reply, before it considers the connection broken.
 //!
-//! A wait is measured in *healthy probes*: status requests that have found the node able to reply (`link.rs`). On a slow
-//! network, every attempt could exceed a fixed limit. So like TCP's retransmission timer (RFC 6298 §5.5), the limit
-//! grows to twice the longest recent wait: 6 probes, then 12, and so on.
+//! A wait is measured in *healthy probes*: status requests that have found the node able to reply (`link.rs`). On a
+//! slow network, every attempt could exceed a fixed limit. So like TCP's retransmission timer (RFC 6298 §5.5), the
+//! limit grows to twice the longest recent wait: 6 probes, then 12, and so on.
 
 use std::time::Duration;
 
