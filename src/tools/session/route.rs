@@ -82,7 +82,7 @@ pub struct Route<C> {
 
     /// The overall timeout, after which the client gives up.
     timeout: Duration,
-    /// The time from which `timeout` counts. [`Route::begin`] sets it, and adding a period excludes that period.
+    /// The time from which `timeout` counts. It is moved forward by each period that does not count.
     started_at: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
@@ -112,7 +112,7 @@ impl<C> Route<C> {
         self.restart_waiting(now);
     }
 
-    /// Makes the earlier probes, and the time that the search or the silence of the link has taken, no longer count.
+    /// Discards the probe results, and restarts the clock of the link's silence, or that of the search.
     fn restart_waiting(&mut self, now: Duration) {
         self.endpoints.forget_probes();
         match &mut self.link {
@@ -261,7 +261,7 @@ impl<C> Route<C> {
         if let Some(status) = probed_endpoint.status()
             && let Some(leader) = self.newer_leader(link, status)
         {
-            // There has been an election. The next search must not choose the old leader again.
+            // There has been an election. For the rest of this request, searches skip the leader of the old term.
             let reason = format!("did not answer, and {leader} is now the leader of term {}", status.term);
             self.endpoints.all[link.endpoint_index].deposed_in = Some(link.status.term);
             self.leave_node(now, reason.into());
@@ -286,7 +286,7 @@ impl<C> Route<C> {
         if is_newer { Some(leader) } else { None }
     }
 
-    /// Closes the link if the node has failed its probe, or if it has been healthy for too long without replying.
+    /// Closes the link if the node has been healthy for too long without replying, or is down and can be replaced.
     fn on_probe_of_connected_node(&mut self, now: Duration) {
         let waits_for_leader = self.waits_for_leader();
         let Some(link) = &mut self.link else { return };
@@ -326,17 +326,20 @@ impl<C> Route<C> {
         can_serve && !candidate.is_avoided && !is_syncing
     }
 
-    /// Closes the link, but keeps the probe results: one of them may hold the connection to the next node.
+    /// Closes the link because of a probe. The probe results are kept: one may hold the connection to the next node.
     fn leave_node(&mut self, now: Duration, reason: NoAnswer) {
+        let Some(link) = self.link.take() else { return };
+        self.endpoints.all[link.endpoint_index].set_problem(reason);
+        self.search_started_at = now;
+
         self.reply_limit.end_wait();
-        self.close_link(now, reason);
     }
 }
 
 // Handling what arrives on the link.
 impl<C> Route<C> {
     /// Handles a reply line, and returns the outcome if the reply is complete. Fails if the node has rejected the
-    /// request and every other node would do the same.
+    /// request, and no retry can help.
     pub fn received<E: Exchange>(
         &mut self,
         now: Duration,
@@ -430,24 +433,19 @@ impl<C> Route<C> {
 
         if let Some(index) = self.connected_index() {
             self.disconnect(now, reason);
+            // This qualifies the problem that `disconnect` has just recorded.
             self.endpoints.all[index].is_busy_leader = is_busy_leader;
         }
         Ok(())
     }
 
-    /// Closes the link, and discards the probe results, so that the next step searches for a node from scratch.
+    /// Closes the link after an error on it. The next search starts with new probes.
     pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
-        if self.link.is_some() {
-            self.close_link(now, reason);
-            self.endpoints.forget_probes();
-        }
-    }
-
-    /// Records why the connected node has not served the request, and starts a search.
-    fn close_link(&mut self, now: Duration, reason: NoAnswer) {
         let Some(link) = self.link.take() else { return };
         self.endpoints.all[link.endpoint_index].set_problem(reason);
         self.search_started_at = now;
+
+        self.endpoints.forget_probes();
     }
 }
 
