@@ -266,7 +266,6 @@ impl Scanner<'_> {
             // `last_batch_at` is the byte offset of the write that contained the batch.
             self.scanned.last_batch_at = 0;
         } else {
-            // This batch's write starts where the previous batch ends.
             self.scanned.last_batch_at = self.scanned.valid_len;
         }
 

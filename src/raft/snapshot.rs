@@ -8,7 +8,7 @@
 //! | the raft loop reports | handler | reply to the leader |
 //! |---|---|---|
 //! | the chunk is stored | `on_chunk_stored` | the number of bytes stored, where the leader continues |
-//! | the snapshot is complete | `on_snapshot_stored` | as to a successful AppendEntries, after installing it |
+//! | the snapshot is complete | `on_snapshot_stored` | normally as to a successful AppendEntries |
 //! | the snapshot is discarded | `on_snapshot_discarded` | 0 bytes stored, so the leader starts again |
 //!
 //! Extension (`divergence.rs`): after a restore from backups, even committed entries can differ between nodes. To

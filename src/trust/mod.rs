@@ -7,8 +7,8 @@
 //! **Registration.** Each data directory (a *disk*) has a random id. A node presents this id in its *hello*, the
 //! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1): the
 //! leader appends an entry that *registers* them (`Command::Names`). The first such entry also gives the cluster an id.
-//! From then on, a node is trusted only if it presents its registered disk. Messages from an untrusted node change no
-//! persistent state, and are normally answered with a *refusal* that names the registered disk.
+//! From then on, a node is trusted only with the disk last registered for it. Messages from an untrusted node change
+//! no persistent state, and are normally answered with a *refusal* that names the registered disk.
 //!
 //! **Readmission.** On an operator's request, the leader appends a *Readmit* entry, which registers a new disk in place
 //! of a lost one. It must be committed by a majority of the cluster without the affected node. The lost data then no
@@ -21,7 +21,7 @@
 //! 1. Entry 1@1 registers disk A for node_3.
 //! 2. node_3 loses its data, and restarts with disk B. Its peers ignore it, and send it refusals that name A.
 //! 3. The leader appends the Readmit 7@2 for B. While that entry is *pending*, that is, not known to be committed, a
-//!    node that has it trusts neither B nor A (which might still be restored).
+//!    node that has it trusts neither B nor A (which might still be restored). `registry.rs` has two exceptions.
 //! 4. 7@2 is committed. B is now the registered disk, and its field `since` is 7@2. node_3 is trusted again, but may
 //!    vote only from term 3 on, because it may have voted with A in term 2.
 //!
@@ -77,13 +77,15 @@ pub struct Trust {
 /// The result of [`Trust::check_sender`]: whether the sender of a message is trusted.
 #[derive(Debug)]
 pub enum SenderTrust {
-    /// The sender is trusted.
     Trusted,
     /// The sender is trusted, but with another disk than before. Queued replies to its old process must be dropped.
     Replaced,
     /// The sender is not trusted. `complaint` is an error message to log. `refuse` is the sender's registered disk, if
     /// the caller must send a refusal.
-    Untrusted { complaint: Option<String>, refuse: Option<DiskId> },
+    Untrusted {
+        complaint: Option<String>,
+        refuse: Option<DiskId>,
+    },
 }
 
 /// The result of [`Trust::decide_readmission`].
@@ -211,7 +213,6 @@ impl Trust {
 
     /// Besides the ignored nodes, `status` lists those that are not registered yet, or not completely readmitted.
     fn reason_to_list(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
-        // An ignored peer.
         if let Some(hello) = self.untrusted_hellos.get(&node) {
             return self.check_hello(hello, log).err();
         }

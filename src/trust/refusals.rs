@@ -11,7 +11,7 @@
 //!
 //! | event | which refusals end | function |
 //! |---|---|---|
-//! | a connection to or from a peer closes | that peer's | `clear_distrust` |
+//! | a connection to or from a peer closes, or cannot be opened | that peer's | `clear_distrust` |
 //! | a peer has another disk, or has joined a cluster or been readmitted | that peer's | `clear_distrust` |
 //! | this node's own readmission is committed | all | `forget_refusals` |
 //! | this node has caught up with a leader, even a deposed one | all | `forget_refusals` |

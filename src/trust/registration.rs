@@ -1,5 +1,5 @@
-//! The entries that register disks and readmit nodes: when a leader appends them, and what their commit changes.
-//! `mod.rs` explains the terms.
+//! The entries that register disks and readmit nodes: when a leader appends them, what their commit changes, and
+//! from when a readmitted peer's votes count. `mod.rs` explains the terms.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +104,6 @@ impl Trust {
         }
         let previous = std::mem::replace(&mut self.identity, identity);
 
-        // This node's own readmission ends the refusals of its peers.
         let local_node = self.local.node;
         if self.identity.last_readmission(local_node) > previous.last_readmission(local_node) {
             self.forget_refusals();

@@ -93,7 +93,7 @@ impl Registry<'_> {
         self.log.values().find_map(|entry| self.pending_target(entry))
     }
 
-    /// If `entry` is a pending Readmit, returns the node that it readmits.
+    /// If `entry` is a pending Readmit, that is, newer than the node's last committed one, returns the node.
     fn pending_target(&self, entry: &Entry) -> Option<NodeId> {
         match entry.command {
             Command::Readmit { node, .. } if entry.id > self.committed.last_readmission(node) => Some(node),

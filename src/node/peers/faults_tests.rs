@@ -11,7 +11,6 @@ use crate::wire::fault::{CutDirection, Fault, Held};
 
 const PEER: NodeId = NodeId(2);
 
-/// Injects the fault, and waits until the sender has handled it.
 fn inject(peer: &MockPeer, fault: Fault) {
     peer.link.apply_fault(&fault);
     peer.wait_until_idle();

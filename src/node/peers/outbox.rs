@@ -28,8 +28,8 @@ pub enum OutboxItem {
 /// A message that waits to be sent.
 pub struct Outgoing {
     pub payload: Payload,
-    /// A node that has lost its data is ignored until a log entry *readmits* it. This is the last entry that had
-    /// readmitted this node when the message was queued, or zero. `send_loop` needs it to drop outdated messages.
+    /// A node that has lost its data is ignored until a log entry *readmits* it. This is the latest such entry for this
+    /// node, or zero. If another one follows before the message is sent, `send_loop` may have to drop the message.
     pub readmission: EntryId,
 }
 

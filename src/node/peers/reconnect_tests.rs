@@ -23,7 +23,6 @@ fn accept_soon(peer: &MockPeer) -> Connection {
     peer.accept_with(|| peer.link.set_faults(LinkFaults::default()))
 }
 
-/// Removes and returns what the sender has told the raft loop so far.
 fn take_reports(peer: &MockPeer) -> Vec<Incoming> {
     let mut reports = Vec::new();
     peer.inbox.take_all(&mut reports, Some(Instant::now()));
@@ -36,7 +35,6 @@ fn count_version_errors(peer: &MockPeer) -> usize {
     take_reports(peer).iter().filter(is_version_error).count()
 }
 
-/// Sends an AppendEntries with a checksum, and returns whether it arrives with one.
 fn gets_checksum(peer: &MockPeer, connection: &mut Connection) -> bool {
     let mut message = append_entries(1, "é");
     let Body::AppendEntries { sum, .. } = &mut message.body else { unreachable!() };

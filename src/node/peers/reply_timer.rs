@@ -37,8 +37,8 @@ impl ReplyTimer {
         }
     }
 
-    /// Two injected faults overrule requests and replies. Call this before each wait for the timer.
-    pub fn apply_faults(&self, faults: LinkFaults) {
+    /// Keeps the timer running, or stopped, for as long as an injected fault requires that.
+    pub fn before_each_wait(&self, faults: LinkFaults) {
         if faults.is_cut() {
             // A cut in both directions must close the connection, even if no request is in flight.
             self.start();
@@ -48,7 +48,7 @@ impl ReplyTimer {
         }
     }
 
-    /// Stops the timer, because the previous faults may explain the peer's silence so far. Under a cut, it runs on.
+    /// Stops the timer once, because the previous faults may explain the peer's silence so far. A cut keeps it going.
     pub fn on_faults_changed(&self, faults: LinkFaults) {
         if !faults.is_cut() {
             self.stop();

@@ -77,7 +77,7 @@ impl SendLoop<'_> {
     fn wait_for_work(&self, items: &mut Vec<OutboxItem>) -> Result<(), Reason> {
         let faults = self.link.faults();
         let timer = &self.link.reply_timer;
-        timer.apply_faults(faults);
+        timer.before_each_wait(faults);
 
         let mut deadline = Instant::now() + self.reply_timeout.saturating_sub(timer.elapsed());
         if let Some(message_due) = self.delayed.next_due(faults) {
@@ -93,7 +93,7 @@ impl SendLoop<'_> {
         Ok(())
     }
 
-    /// Handles one item of the outbox. Returns an error if this node abandons the connection.
+    /// Returns an error if this node abandons the connection.
     fn handle_item(&mut self, item: OutboxItem, faults: LinkFaults) -> Result<(), Reason> {
         match item {
             OutboxItem::Send(message) => self.send(message, faults),
@@ -136,7 +136,7 @@ impl SendLoop<'_> {
     }
 }
 
-// The injected faults. Without any, `send` only calls `add_to_batch`.
+// The injected faults. If there has been none, `send` only calls `add_to_batch`.
 impl SendLoop<'_> {
     fn send(&mut self, message: Outgoing, faults: LinkFaults) {
         // `loss` is a percentage.
@@ -200,7 +200,6 @@ impl SendLoop<'_> {
         self.outbound.encode_into(&mut self.batch, message, request_disk);
     }
 
-    /// Writes and clears the batch.
     fn flush(&mut self) -> Result<(), Reason> {
         self.write(self.batch.as_bytes())?;
 
@@ -210,7 +209,6 @@ impl SendLoop<'_> {
         Ok(())
     }
 
-    /// Writes all of `bytes`.
     fn write(&self, bytes: &[u8]) -> Result<(), Reason> {
         let started = Instant::now();
         let result = write_with_retry(&self.outbound.stream, bytes, |stalled_for| self.should_retry_write(stalled_for));
@@ -224,10 +222,9 @@ impl SendLoop<'_> {
     }
 
     /// Decides whether to continue a write that has made no progress for `stalled_for`. A long message on a slow link
-    /// can stall the socket, so a stall of up to [`MESSAGE_TIMEOUT`] is tolerated while the peer keeps sending.
+    /// can stall the socket, so a stall of up to [`MESSAGE_TIMEOUT`] is tolerated if the peer is not silent too.
     fn should_retry_write(&self, stalled_for: Duration) -> bool {
         if stalled_for.is_zero() {
-            // The write is not stalled.
             return true;
         }
         if stalled_for >= MESSAGE_TIMEOUT || self.link.silent_for() >= PEER_WRITE_TIMEOUT {

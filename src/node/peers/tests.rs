@@ -48,7 +48,6 @@ pub fn wait_for<T>(description: &str, mut attempt: impl FnMut() -> Option<T>) ->
 pub struct MockPeer {
     pub listener: TcpListener,
     pub link: Arc<Link>,
-    /// What the sender thread tells the raft loop.
     pub inbox: Inbox,
 }
 
@@ -126,7 +125,6 @@ pub fn append_entries(term: u64, text: &str) -> Message {
     Message { term, body }
 }
 
-/// Returns a queued message with a string of `length` bytes.
 pub fn outgoing_text(length: usize) -> Outgoing {
     let payload = Payload::Message { message: append_entries(1, &"x".repeat(length)), request_disk: None };
     Outgoing { payload, readmission: EntryId::ZERO }

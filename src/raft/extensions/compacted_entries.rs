@@ -33,7 +33,6 @@ impl Raft {
             self.on_short_leader_log(leader, request.prev.index);
             None
         } else if request.last_index() >= base.index {
-            // The normal case.
             Some(skip_through(base.index, request))
         } else if is_assumed_to_match {
             // The snapshot covers the whole request, so there is nothing to append. This empty one always matches.
@@ -78,8 +77,7 @@ impl Raft {
             return;
         }
 
-        // Ignore a late rejection. A current one answers the latest request or a chunk of a snapshot, and the follower
-        // has not acknowledged `snapshot_index` since.
+        // Ignore a late rejection: of an outdated request, or from before the follower acknowledged `snapshot_index`.
         let is_current = progress.is_in_snapshot_mode() || progress.rejection_is_current(prev_index);
         if is_current && progress.match_index < snapshot_index {
             // The leader's own snapshot may end even later.

@@ -12,8 +12,8 @@
 //! `diverged_at` only remembers the latest refusal, for the node's status and to avoid more ERROR lines. It is cleared
 //! once a leader's log matches up to that index, or this node becomes the leader.
 //!
-//! `compares_contents` is always true on a real node. Tests and puzzles turn it off to get the paper's behaviour: no
-//! checksums, no comparison of entries, and no reply to a refused request.
+//! `compares_contents` is always true on a real node. Tests and puzzles turn it off to get closer to the paper: only
+//! the ids of entries are then compared, and a refused request gets no reply.
 
 use crate::raft::ready::AppendEntries;
 use crate::raft::state::Raft;

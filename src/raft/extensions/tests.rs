@@ -135,7 +135,6 @@ fn with_checksum(mut request: Body, checksum: u32) -> Body {
 
 const LEADER_SNAPSHOT: SnapshotMeta = SnapshotMeta { last: EntryId { index: 5, term: 2 }, sum: 7, bytes: 3, crc: 7 };
 
-/// Returns the only chunk of `LEADER_SNAPSHOT`.
 fn snapshot_chunk() -> Input {
     from_peer(2, Body::InstallSnapshot { meta: LEADER_SNAPSHOT, offset: 0, data: "語".into() })
 }

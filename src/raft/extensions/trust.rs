@@ -132,7 +132,7 @@ impl Raft {
     /// (`missing_entry.rs`).
     ///
     /// `readmitted_disk` is the disk with which this node was readmitted, according to the candidate. If it is the
-    /// current disk, this node may vote even before it has received the entry that readmits it.
+    /// current disk, the candidate has checked the readmission and its term, so this node may vote without that entry.
     pub(in crate::raft) fn check_vote_after_data_loss(
         &self,
         term: Term,

@@ -20,12 +20,12 @@
 //! - it is certain that no unanswered change was applied, which `on_session_rejected` decides, and
 //! - the cluster still has the client's last committed change, which a read then finds out: the *loss check*.
 //!
-//! | the oldest change was | an earlier change is committed | next connection | result |
+//! | the oldest change has | `last_committed` | the next connection | result |
 //! |---|---|---|---|
-//! | sent once | no | opens a session | the changes are resent |
-//! | sent once | yes | loss check, opens a session | the same, or a failure if that change is lost |
-//! | sent again after no reply | no | none | failure |
-//! | sent again after no reply | yes | loss check | failure, whose message says whether that change is lost |
+//! | no other live copy | none | opens a session | the changes are resent |
+//! | no other live copy | some | loss check, then opens a session | the same, or a failure after a loss |
+//! | a copy that got no reply | none | there is none | failure |
+//! | a copy that got no reply | some | loss check | failure, whose message says whether there was a loss |
 //!
 //! The client notices a restore only when it sends its next change, so not at all if it has no further changes.
 
@@ -316,10 +316,10 @@ impl Changes {
 
 // A rejected session.
 impl Changes {
-    /// Chooses the row of the table at the top of this file. This also happens in a healthy cluster: the store evicts
-    /// idle sessions once it has about a thousand, and a lagging node can reject a new one.
+    /// Applies the table at the top of this file. A rejection also happens in a healthy cluster: the store evicts idle
+    /// sessions once it has about a thousand, and a lagging node can reject a new one.
     fn on_session_rejected(&mut self, message: String) -> ReplyProgress<Outcome> {
-        // Each earlier attempt that got no reply has left a live copy, besides the one that is rejected now.
+        // The count still includes the copy that is rejected now.
         let was_only_copy = self.pending[0].live_copies == 1;
         if was_only_copy {
             // The oldest change was not applied. The store applies changes in order, so no later one was either.
