@@ -12,20 +12,12 @@
 //! On each new connection it resends all unanswered changes, in order and with the same sequence numbers. The *store*,
 //! the nodes' state machine, applies each number once, and answers a duplicate from its reply cache.
 //!
-//! # A rejected session
-//!
 //! The store rejects a session that it has evicted. It also does so after the cluster's data was replaced or restored
-//! from a backup. Like Kafka's idempotent producer (KIP-360), the client then continues in a new session only if
+//! from a backup. Retrying cannot fix that. Like Kafka's idempotent producer (KIP-360), the client then continues in a
+//! new session only if
 //!
-//! - it is certain that no unanswered change was applied, which `on_session_rejected` decides, and
-//! - the cluster still has the client's last committed change, which a read then finds out: the *loss check*.
-//!
-//! | the oldest change has | `last_committed` | the next connection | result |
-//! |---|---|---|---|
-//! | no other live copy | none | opens a session | the changes are resent |
-//! | no other live copy | some | loss check, then opens a session | the same, or a failure after a loss |
-//! | a copy that got no reply | none | there is none | failure |
-//! | a copy that got no reply | some | loss check | failure, whose message says whether there was a loss |
+//! - it is certain that no unanswered change was applied, and
+//! - the cluster still has the client's last committed change. The *loss check*, a read, finds that out.
 //!
 //! The client notices a restore only when it sends its next change, so not at all if it has no further changes.
 
@@ -49,42 +41,32 @@ const EXPIRED_MESSAGE: &str = "the session had expired";
 /// The unanswered changes of one session.
 #[derive(Default)]
 pub struct Changes {
-    session: SessionState,
+    /// The session id and the sequence number of the oldest pending change, or `None` if no session is open.
+    session: Option<Session>,
     /// The unanswered changes, oldest first. Replies arrive in the same order.
     pending: VecDeque<Pending>,
-    /// An earlier process, such as an interrupted command, may have sent the changes before this sequence number. It is
-    /// 0 unless this process has resumed that one's session.
-    maybe_sent_before_seq: u64,
+    /// Set if this process has resumed the session of an earlier one, such as an interrupted command. That process may
+    /// have sent the changes before this sequence number.
+    maybe_sent_before_seq: Option<u64>,
 
     // Detecting lost writes.
     /// If set, the changes do not depend on each other, so losing an earlier one does not block later ones.
     are_independent: bool,
-    /// The last committed change whose entry is known. Always `None` if the changes are independent.
+    /// The last committed change. Always `None` if the changes are independent.
     last_committed: Option<CommittedEntry>,
     has_lost_writes: bool,
 
     // The state of the current connection, which `reconnected` resets.
-    /// The number of requests that were sent and are not answered yet, apart from the loss check.
+    /// The number of unanswered requests: either the request for a session, or the first so many of `pending`.
     in_flight: usize,
     /// The running check whether the cluster still has `last_committed`. No change is sent until it has passed.
     loss_check: Option<LossCheck>,
 }
 
-#[derive(Clone, Copy, Default)]
-enum SessionState {
-    /// A new session must be opened. No earlier one has applied a pending change.
-    #[default]
-    Needed,
-    /// Holds the session id, and the sequence number of the oldest pending change.
-    Open(Session),
-    /// The last row of the table above: only the loss check is left, and the oldest change then fails.
-    Expired,
-}
-
 struct Pending {
     change: Change,
-    /// Each time the change is sent, a *copy* of the request leaves. It is *live*, which means that the store may apply
-    /// it, until the client reads its rejection. So a copy stays live if its connection closes before the reply.
+    /// The number of copies of the request that may reach a node's log: those sent, minus those whose rejection (such
+    /// as a redirect) the client has read. So a copy still counts if its connection closes before the reply.
     live_copies: u32,
 }
 
@@ -95,14 +77,14 @@ pub struct CommittedChange {
     pub change: Change,
 }
 
-/// The outcome of a request: either the session was opened, or the oldest pending change has succeeded or failed.
+/// The outcome of a request: either the session was opened, or the oldest pending change finished.
 pub enum Outcome {
     SessionOpened(ClientId),
     Committed(CommittedChange),
     /// The change would exceed the size limit of a key's list or of the whole store. Includes the node's message.
     Full(Change, String),
     /// Either the session expired after the change was sent, so it is unknown whether it was applied, or the cluster
-    /// has lost an earlier change. The message says which. No further change of this queue can succeed.
+    /// has lost an earlier change. The message says which.
     SessionExpired(Change, String),
 }
 
@@ -110,7 +92,7 @@ pub enum Outcome {
 impl Changes {
     /// Resumes an existing session at `next`. An earlier client process may already have sent any of the changes.
     pub fn resume(next: Session) -> Changes {
-        Changes { session: SessionState::Open(next), maybe_sent_before_seq: u64::MAX, ..Changes::default() }
+        Changes { session: Some(next), maybe_sent_before_seq: Some(u64::MAX), ..Changes::default() }
     }
 
     /// Resumes the session of an earlier client process that had the same input. `expected` has the sequence number
@@ -123,11 +105,11 @@ impl Changes {
     pub fn resume_with_replay(expected: Session) -> (Changes, u64) {
         let applied_count = expected.seq.saturating_sub(FIRST_SEQ);
         let skipped_count = applied_count.saturating_sub(WINDOW as u64);
-        let session = SessionState::Open(Session { seq: FIRST_SEQ + skipped_count, ..expected });
+        let mut changes = Changes::resume(Session { client: expected.client, seq: FIRST_SEQ + skipped_count });
 
         // The earlier process was at most one window ahead of the store.
-        let maybe_sent_before_seq = expected.seq.saturating_add(WINDOW as u64);
-        (Changes { session, maybe_sent_before_seq, ..Changes::default() }, skipped_count)
+        changes.maybe_sent_before_seq = Some(expected.seq.saturating_add(WINDOW as u64));
+        (changes, skipped_count)
     }
 
     /// Creates a queue for unrelated changes that only share a session, such as those of different users.
@@ -138,14 +120,17 @@ impl Changes {
 
     /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
-        let mut live_copies = 0;
-        if let SessionState::Open(oldest) = self.session
-            && oldest.seq + (self.pending.len() as u64) < self.maybe_sent_before_seq
-        {
-            // An earlier process may have sent a copy.
-            live_copies = 1;
-        }
+        let live_copies = if self.earlier_process_may_have_sent_next() { 1 } else { 0 };
         self.pending.push_back(Pending { change, live_copies });
+    }
+
+    /// Returns whether an earlier client process may have sent the change that is pushed next.
+    fn earlier_process_may_have_sent_next(&self) -> bool {
+        let Some(session) = self.session else { return false };
+        let Some(limit) = self.maybe_sent_before_seq else { return false };
+
+        let next_seq = session.seq + self.pending.len() as u64;
+        next_seq < limit
     }
 
     /// Returns whether the cluster has lost a committed change.
@@ -176,12 +161,14 @@ impl Exchange for Changes {
 
     fn reconnected(&mut self) {
         self.in_flight = 0;
-        self.loss_check = match self.session {
-            // The store has used numbers of this session, so it detects a loss by the gap in them.
-            SessionState::Open(oldest) if oldest.seq != FIRST_SEQ => None,
-            // The session is new, or there is none. A committed change is then from an earlier one, and needs a read.
-            _ => self.last_committed.clone().map(LossCheck::new),
-        };
+        self.loss_check = None;
+
+        // In a session that has committed a change, the store detects a loss by the gap in the sequence numbers. A new
+        // session has no earlier numbers, so the client must check with a read.
+        let session_has_commits = self.session.is_some_and(|session| session.seq != FIRST_SEQ);
+        if !session_has_commits && let Some(last_committed) = &self.last_committed {
+            self.loss_check = Some(LossCheck::new(last_committed.clone()));
+        }
     }
 
     /// Returns the requests to send next, and marks them as sent.
@@ -191,9 +178,8 @@ impl Exchange for Changes {
         }
 
         match self.session {
-            SessionState::Open(oldest) => self.request_unsent_changes(oldest),
-            // `Expired` does not get here, because its loss check ends in a failure.
-            _ => self.request_session(),
+            None => self.request_session(),
+            Some(session) => self.request_unsent_changes(session),
         }
     }
 
@@ -207,10 +193,10 @@ impl Exchange for Changes {
         if let Some(loss_check) = &mut self.loss_check {
             let progress = loss_check.heard(answer);
             progress.and_then(|is_lost| self.on_loss_check_done(is_lost))
-        } else if let SessionState::Open(_) = self.session {
-            self.on_change_reply(answer)
-        } else {
+        } else if self.session.is_none() {
             self.on_session_reply(answer)
+        } else {
+            self.on_change_reply(answer)
         }
     }
 
@@ -225,15 +211,13 @@ impl Exchange for Changes {
 impl Changes {
     /// Returns the request that opens a session, unless it is already in flight.
     fn request_session(&mut self) -> Vec<Request> {
-        if self.in_flight > 0 {
-            return Vec::new();
-        }
+        let is_already_sent = self.in_flight > 0;
         self.in_flight = 1;
-        vec![Request::Session]
+        if is_already_sent { Vec::new() } else { vec![Request::Session] }
     }
 
     /// Returns a request for each pending change that is not yet in flight on this connection, and marks it as sent.
-    fn request_unsent_changes(&mut self, oldest: Session) -> Vec<Request> {
+    fn request_unsent_changes(&mut self, session: Session) -> Vec<Request> {
         let unsent_positions = self.in_flight..self.pending.len();
         self.in_flight = self.pending.len();
 
@@ -242,8 +226,8 @@ impl Changes {
             let pending = &mut self.pending[position];
             pending.live_copies += 1;
 
-            let seq = oldest.seq + position as u64;
-            requests.push(pending.change.request(Some(Session { seq, ..oldest })));
+            let seq = session.seq + position as u64;
+            requests.push(pending.change.request(Some(Session { client: session.client, seq })));
         }
         requests
     }
@@ -251,10 +235,25 @@ impl Changes {
 
 // The steps of `heard`, which has checked that `pending` is not empty.
 impl Changes {
+    fn on_loss_check_done(&mut self, is_lost: bool) -> ReplyProgress<Outcome> {
+        if is_lost {
+            return self.fail_because_of_loss();
+        }
+
+        // If the expired session may have applied the oldest change, a new session could apply it a second time.
+        let has_session_expired = self.session.is_none();
+        if has_session_expired && self.may_be_committed() {
+            return self.fail_oldest(EXPIRED_MESSAGE.to_string());
+        }
+
+        self.loss_check = None;
+        ReplyProgress::More
+    }
+
     fn on_session_reply(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
         let Answer::Session(client) = answer else { return ReplyProgress::Unexpected(answer) };
 
-        self.session = SessionState::Open(Session { client, seq: FIRST_SEQ });
+        self.session = Some(Session { client, seq: FIRST_SEQ });
         self.in_flight = 0;
         ReplyProgress::Done(Outcome::SessionOpened(client))
     }
@@ -305,49 +304,35 @@ impl Changes {
 
     /// Removes the oldest pending change after its final reply, and advances to the next sequence number.
     fn remove_oldest(&mut self) -> Change {
-        if let SessionState::Open(oldest) = &mut self.session {
-            oldest.seq += 1;
+        if let Some(session) = &mut self.session {
+            session.seq += 1;
         }
         self.in_flight -= 1;
 
-        self.pending.pop_front().expect("a change is pending").change
+        let oldest = self.pending.pop_front().expect("a change is pending");
+        oldest.change
     }
-}
 
-// A rejected session.
-impl Changes {
-    /// Applies the table at the top of this file. A rejection also happens in a healthy cluster: the store evicts idle
-    /// sessions once it has about a thousand, and a lagging node can reject a new one.
+    /// Handles the reply that the session cannot be used any more. This also happens in a healthy cluster: the store
+    /// evicts idle sessions once it has about a thousand, and a lagging node can reject a new one.
+    ///
+    /// If the rejected request was the only copy of the oldest change, the pending changes move to a new session.
+    /// Otherwise an earlier copy may have been applied, so the change must fail.
     fn on_session_rejected(&mut self, message: String) -> ReplyProgress<Outcome> {
-        // The count still includes the copy that is rejected now.
         let was_only_copy = self.pending[0].live_copies == 1;
         if was_only_copy {
-            // The oldest change was not applied. The store applies changes in order, so no later one was either.
+            // The store applies a session's changes in order, so it has not applied a later one either.
             self.mark_all_as_not_applied();
-            self.session = SessionState::Needed;
-        } else if self.last_committed.is_some() {
-            // An earlier copy may have been applied, so the change must fail. But first find out about a loss.
-            self.session = SessionState::Expired;
-        } else {
-            // It must fail too, and there is no committed change that could be lost.
+        } else if self.last_committed.is_none() {
+            // With a `last_committed`, the change fails in `on_loss_check_done` instead, so that the user also learns
+            // of a loss.
             return self.fail_oldest(message);
         }
 
-        // `Retry` opens a new connection, where `reconnected` starts the loss check if a change was committed.
-        self.maybe_sent_before_seq = 0;
+        // Retry without a session. The next connection starts with the loss check if there is a `last_committed`.
+        self.session = None;
+        self.maybe_sent_before_seq = None;
         ReplyProgress::Retry(EXPIRED_MESSAGE.to_string())
-    }
-
-    fn on_loss_check_done(&mut self, is_lost: bool) -> ReplyProgress<Outcome> {
-        if is_lost {
-            return self.fail_because_of_loss();
-        }
-        if let SessionState::Expired = self.session {
-            return self.fail_oldest(EXPIRED_MESSAGE.to_string());
-        }
-
-        self.loss_check = None;
-        ReplyProgress::More
     }
 
     fn mark_all_as_not_applied(&mut self) {
@@ -367,7 +352,7 @@ impl Changes {
         self.fail_oldest(format!("the cluster has lost committed writes{detail}"))
     }
 
-    /// Returns the outcome that ends this queue. The changes stay in it, so that the caller can count them.
+    /// Returns the outcome that the oldest change has failed. The change stays in the queue.
     fn fail_oldest(&self, message: String) -> ReplyProgress<Outcome> {
         let change = self.pending[0].change.clone();
         ReplyProgress::Done(Outcome::SessionExpired(change, message))
