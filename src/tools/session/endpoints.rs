@@ -53,13 +53,11 @@ pub struct Endpoint<C> {
     // What has gone wrong during the current request. `forget_problems` clears these fields.
     /// The reason why this endpoint has not served the request: an error, or that it is not the leader.
     pub problem: Option<NoAnswer>,
-    /// Whether `problem` is the answer "busy" to a request that needed this node as the leader.
-    pub(super) is_busy_leader: bool,
     /// The longest disk sync that the node has reported during the request.
     pub longest_sync: Duration,
     /// Whether the client has left this node because it was slow or busy. The next search prefers other nodes, if the
     /// request allows a choice.
-    pub(super) is_avoided: bool,
+    pub(super) was_slow: bool,
     /// The node's last "not ready" reply to a local read. The next search prefers other nodes.
     pub(super) not_ready: Option<NotReady>,
     /// The term in which this node was the leader, if the client has since learned of a later leader. The next search
@@ -89,9 +87,8 @@ impl<C> Endpoint<C> {
             probe_schedule: ProbeSchedule::default(),
             supports_disk_request: true,
             problem: None,
-            is_busy_leader: false,
             longest_sync: Duration::ZERO,
-            is_avoided: false,
+            was_slow: false,
             not_ready: None,
             deposed_in: None,
         }
@@ -132,11 +129,6 @@ impl<C> Endpoint<C> {
         self.has_failed() && !is_at_connection_limit
     }
 
-    pub(super) fn set_problem(&mut self, problem: NoAnswer) {
-        self.problem = Some(problem);
-        self.is_busy_leader = false;
-    }
-
     fn record_success(&mut self, probe: &Probe, probed: Probed<C>) {
         let NodeStatus { node, leader, role, term, .. } = probed.status;
         self.node = Some(node);
@@ -148,7 +140,7 @@ impl<C> Endpoint<C> {
                 Some(leader) => format!("says that {leader} is the leader"),
                 None => format!("is a {role} in term {term}, with no known leader"),
             };
-            self.set_problem(problem.into());
+            self.problem = Some(NoAnswer::from(problem));
         }
 
         if let Some(sync_time) = probed.syncing {
@@ -161,7 +153,7 @@ impl<C> Endpoint<C> {
     }
 
     fn record_failure(&mut self, error: NoAnswer) {
-        self.set_problem(error);
+        self.problem = Some(error);
         self.not_ready = None;
         self.latest_probe = ProbeResult::Failed;
     }
@@ -172,7 +164,7 @@ impl<C> Endpoint<C> {
     /// 2 s to refuse a connection, so there the user might otherwise never learn that this node is stopped.
     fn record_outdated_failure(&mut self, error: NoAnswer) {
         if self.problem.is_none() && !self.has_probe_result() {
-            self.set_problem(error);
+            self.problem = Some(error);
         }
     }
 }
@@ -275,11 +267,10 @@ impl<C> Endpoints<C> {
     pub(super) fn forget_problems(&mut self) {
         for endpoint in &mut self.all {
             endpoint.problem = None;
-            endpoint.is_busy_leader = false;
             endpoint.deposed_in = None;
             endpoint.not_ready = None;
             endpoint.longest_sync = Duration::ZERO;
-            endpoint.is_avoided = false;
+            endpoint.was_slow = false;
         }
     }
 

@@ -1,8 +1,8 @@
-//! The connection on which a client sends its requests (the *link*), and the test for whether its node is healthy.
+//! The connection on which a client sends its requests (the *link*), and the test for whether it is broken.
 //!
 //! A silent connection proves nothing, because the node may just be slow. So while a reply is pending, `route.rs`
 //! *probes* the node: it requests the node's status on a separate connection. If several probes find the node healthy
-//! and the reply has still not arrived, the connection must be broken. `reply_limit.rs` says how many.
+//! and the reply has still not arrived, the connection must be broken.
 
 use std::time::Duration;
 
@@ -13,6 +13,18 @@ use crate::wire::client::NodeStatus;
 /// The interval between probes while a reply is pending. The first probe starts after this much silence.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The connection is considered broken once this many probes have found the node healthy, but no reply has arrived.
+/// With a fast disk this takes 3 s.
+const PROBES_UNTIL_BROKEN: u32 = 6;
+
+/// The same limit for a linearizable read (7 s). It is higher because a leader looks idle while it waits for a round
+/// trip to its followers.
+const PROBES_UNTIL_BROKEN_READ: u32 = 14;
+
+/// After a slow attempt, these limits grow, but not beyond this cap unless the timeout is long. 22 probes take 11 s, so
+/// a request gets all of the 10 s that a node allows for receiving it.
+const PROBE_LIMIT_CAP: u32 = 22;
+
 /// An open connection of type `C`, and what the client knows about the node at its other end.
 pub(super) struct Link<C> {
     pub(super) connection: C,
@@ -22,35 +34,30 @@ pub(super) struct Link<C> {
     pub(super) status: NodeStatus,
     /// Whether the last request was a linearizable read.
     pub(super) is_linearizable_read: bool,
-    /// When the node last sent data on this connection, or the client started to wait for it, whichever is later.
-    pub(super) silent_since: Duration,
     /// Whether part of a reply has arrived.
     pub(super) is_receiving: bool,
+    /// The number of probes that have found the node healthy since it last sent data on this connection.
+    pub(super) healthy_probes: u32,
     /// The node's last log index when a probe last found it healthy.
     last_index_when_healthy: Index,
 }
 
 impl<C> Link<C> {
     /// Reuses the connection of a successful probe.
-    pub(super) fn new(endpoint_index: usize, probed: Probed<C>, now: Duration) -> Link<C> {
+    pub(super) fn new(endpoint_index: usize, probed: Probed<C>) -> Link<C> {
         Link {
             connection: probed.connection,
             endpoint_index,
             last_index_when_healthy: probed.status.last.index,
             status: probed.status,
             is_linearizable_read: false,
-            silent_since: now,
             is_receiving: false,
+            healthy_probes: 0,
         }
     }
 
-    /// Returns the time from which the node's silence calls for probes.
-    pub(super) fn overdue_at(&self) -> Duration {
-        self.silent_since + CHECK_INTERVAL
-    }
-
-    /// Records a successful probe of the connected node, and returns whether the node is healthy.
-    pub(super) fn record_probe(&mut self, probed: &Probed<C>) -> bool {
+    /// Records a successful probe of the connected node.
+    pub(super) fn record_probe(&mut self, probed: &Probed<C>) {
         let status = &probed.status;
         if status.leads() {
             // The node may have been re-elected since the connection was opened.
@@ -62,10 +69,26 @@ impl<C> Link<C> {
         let is_in_long_sync = probed.syncing.is_some_and(|sync_time| sync_time >= CHECK_INTERVAL);
         let has_backlog = status.leads() && status.applied < self.last_index_when_healthy;
         if is_in_long_sync || has_backlog {
-            return false;
+            return;
         }
 
+        self.healthy_probes += 1;
         self.last_index_when_healthy = status.last.index;
-        true
+    }
+
+    /// Returns whether the node should have replied by now.
+    ///
+    /// `peak_healthy_probes` is the highest `healthy_probes` of a recent attempt, on this or an earlier connection.
+    /// `timeout` is the time after which the client gives up altogether.
+    pub(super) fn is_broken(&self, peak_healthy_probes: u32, timeout: Duration) -> bool {
+        let normal_limit = if self.is_linearizable_read { PROBES_UNTIL_BROKEN_READ } else { PROBES_UNTIL_BROKEN };
+
+        // On a slow network, every attempt could exceed a fixed limit. So allow twice as many probes as the slowest
+        // recent attempt took (6, then 12, and so on), up to a cap.
+        let probes_in_half_the_timeout = timeout.div_duration_f32(2 * CHECK_INTERVAL) as u32;
+        let cap = PROBE_LIMIT_CAP.max(probes_in_half_the_timeout);
+        let raised_limit = (2 * peak_healthy_probes).min(cap);
+
+        self.healthy_probes >= normal_limit.max(raised_limit)
     }
 }

@@ -7,8 +7,7 @@
 //! - [`endpoints`]: the state of each node address.
 //! - `probe`: a status request to one address, and its timing.
 //! - `selection`: selects the leader, or the best node for a read that needs no leader.
-//! - `link`: the connection to the selected node, and the test for whether that node is healthy.
-//! - `reply_limit`: how long to wait for a healthy node's reply.
+//! - `link`: the connection to the selected node, and the test for whether it is broken.
 //! - [`no_answer`]: the error for a request that a node did not answer or did not execute.
 //!
 //! Client operations, which produce requests and interpret the replies:
@@ -64,7 +63,6 @@ mod loss_check;
 pub mod no_answer;
 mod probe;
 pub mod question;
-mod reply_limit;
 pub mod route;
 mod selection;
 

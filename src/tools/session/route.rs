@@ -17,14 +17,18 @@
 //!
 //! Elapsed time alone never causes a resend: a slow leader may still be alive, and each duplicate request slows it
 //! further. Instead, the client keeps the link and probes the cluster, as MongoDB's drivers do ("Server Discovery and
-//! Monitoring"). While it waits, it closes the link only if
+//! Monitoring"). It closes the link only if
 //!
-//! - the node rejects the request, sends an unexpected answer, or closes the connection;
+//! - the node rejects the request, or closes the connection;
 //! - another node is the leader of a newer term;
-//! - probes find the node healthy, but it still does not reply, as in the example (`reply_limit.rs`);
+//! - probes find the node healthy, but it still does not reply, as in the example;
 //! - the request does not depend on this node as the leader, and the node is frozen or another node can serve it.
 //!
-//! The overall timeout counts only waiting, not the time in which the client is suspended or receiving a reply.
+//! Two rules keep a healthy cluster from causing timeouts:
+//!
+//! - Like TCP's retransmission timer (RFC 6298 §5.5), the time limit of an attempt grows to twice the duration of the
+//!   previous one. With a fixed limit, a slow network or name server would make every attempt time out.
+//! - The overall timeout counts only waiting, not the time in which the client is suspended or receiving a reply.
 
 use std::time::Duration;
 
@@ -33,7 +37,6 @@ use super::endpoints::{Endpoint, Endpoints, NotReady, Probe, Probed, Target};
 use super::exchange::{Exchange, ReplyProgress};
 use super::link::{CHECK_INTERVAL, Link};
 use super::no_answer::{NoAnswer, NoAnswerKind};
-use super::reply_limit::ReplyLimit;
 use crate::settings::cluster::Cluster;
 use crate::types::NodeId;
 use crate::wire::client::{Answer, ErrorCode, NodeStatus, Request, SLOW_SYNC};
@@ -75,15 +78,16 @@ pub struct Route<C> {
     listed_ids: Vec<NodeId>,
     /// `None` while the client searches for a node.
     link: Option<Link<C>>,
-    /// When the latest search has started.
-    search_started_at: Duration,
-    /// Decides when the link counts as broken.
-    reply_limit: ReplyLimit,
+    /// How slow the recent attempts were: the most probes that found the node healthy while one reply was pending.
+    /// After a slow attempt, the client waits longer before it considers the link broken.
+    peak_healthy_probes: u32,
 
     /// The overall timeout, after which the client gives up.
     timeout: Duration,
-    /// The time from which `timeout` counts. It is moved forward by each period that does not count.
+    /// The time from which `timeout` counts: that of [`Route::begin`], moved forward by any time that does not count.
     started_at: Duration,
+    /// The time at which the client last received data, connected, or started to search for a node.
+    quiet_since: Duration,
     /// The time of the last [`Route::tick`].
     last_tick: Duration,
 }
@@ -97,10 +101,10 @@ impl<C> Route<C> {
             endpoints: Endpoints::new(cluster),
             listed_ids: cluster.members().map(|(node, _)| node).collect(),
             link: None,
-            search_started_at: now,
-            reply_limit: ReplyLimit::default(),
+            peak_healthy_probes: 0,
             timeout,
             started_at: now,
+            quiet_since: now,
             last_tick: now,
         }
     }
@@ -108,17 +112,9 @@ impl<C> Route<C> {
     /// Restarts the timeout. Call it when a new request starts, or one has succeeded.
     pub fn begin(&mut self, now: Duration) {
         self.started_at = now;
-        self.endpoints.forget_problems();
-        self.restart_waiting(now);
-    }
-
-    /// Discards the probe results, and restarts the clock of the link's silence, or that of the search.
-    fn restart_waiting(&mut self, now: Duration) {
+        self.quiet_since = now;
         self.endpoints.forget_probes();
-        match &mut self.link {
-            Some(link) => link.silent_since = now,
-            None => self.search_started_at = now,
-        }
+        self.endpoints.forget_problems();
     }
 
     /// Returns the next action for the caller to perform.
@@ -158,8 +154,8 @@ impl<C> Route<C> {
         let Some(probed) = self.endpoints.take_probed(endpoint_index) else { return };
         self.endpoints.forget_probes();
 
-        self.link = Some(Link::new(endpoint_index, probed, now));
-        self.reply_limit.healthy_probes = 0;
+        self.link = Some(Link::new(endpoint_index, probed));
+        self.quiet_since = now;
         exchange.reconnected();
     }
 
@@ -167,7 +163,7 @@ impl<C> Route<C> {
     /// timeout, to leave time for the request itself.
     fn selection_deadline(&self) -> Duration {
         let wait = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
-        self.search_started_at + wait.min(self.timeout / 2)
+        self.quiet_since + wait.min(self.timeout / 2)
     }
 
     /// Returns whether to give up the search for a node before the timeout.
@@ -176,30 +172,34 @@ impl<C> Route<C> {
             return false;
         }
 
-        // A frozen node must not hold up the client for the whole timeout. A tenth of it is enough.
+        // A frozen node must not hold up the client for the whole timeout. If another node replies quickly, the frozen
+        // one gets a tenth of the timeout, or its first probe if that takes longer.
         let may_skip_slow_nodes = self.waited(now) >= self.timeout / 10;
         self.endpoints.is_search_exhausted(may_skip_slow_nodes)
     }
 
     fn probe_due_at(&self, endpoint_index: usize) -> Duration {
         let schedule = &self.endpoints.all[endpoint_index].probe_schedule;
-        match &self.link {
-            Some(link) => schedule.next_due_at(CHECK_INTERVAL).max(link.overdue_at()),
-            None => schedule.next_due_at(SEARCH_INTERVAL).max(self.earliest_search_probe(endpoint_index)),
+        if self.link.is_none() {
+            return schedule.next_due_at(SEARCH_INTERVAL).max(self.earliest_search_probe(endpoint_index));
         }
+
+        // No probes are needed while the connected node keeps sending data.
+        let not_before = self.quiet_since + CHECK_INTERVAL;
+        schedule.next_due_at(CHECK_INTERVAL).max(not_before)
     }
 
     /// A request for one node first probes only its listed address. The other probes are rarely needed, and that of a
     /// frozen node would keep its socket open long after the request.
     fn earliest_search_probe(&self, endpoint_index: usize) -> Duration {
-        let (Target::One(node) | Target::OneAsLeader(node)) = self.whom else { return Duration::ZERO };
-        let Some(listed_index) = self.listed_ids.iter().position(|id| *id == node) else { return Duration::ZERO };
-
-        if endpoint_index == listed_index || self.endpoints.all[listed_index].has_probe_result() {
-            return Duration::ZERO;
+        if let Target::One(node) | Target::OneAsLeader(node) = self.whom
+            && let Some(listed_index) = self.listed_ids.iter().position(|listed_id| *listed_id == node)
+            && listed_index != endpoint_index
+            && !self.endpoints.all[listed_index].has_probe_result()
+        {
+            return self.started_at + SELECTION_TIMEOUT.min(self.timeout / 2);
         }
-        // The listed address gets this head start once per request, not in each search.
-        self.started_at + SELECTION_TIMEOUT.min(self.timeout / 2)
+        Duration::ZERO
     }
 
     /// Returns a step that waits until `wake_at` at the latest. With a link, the step first sends any new requests.
@@ -229,17 +229,18 @@ impl<C> Route<C> {
             return;
         }
 
-        // Count only the time before the gap.
-        let waited_before = self.waited(now).saturating_sub(gap);
-        // If the timeout had almost passed, count less, to leave time for another attempt.
-        let max_waited = self.timeout.saturating_sub(SUSPEND_THRESHOLD);
-        self.started_at = now - waited_before.min(max_waited);
+        // Postpone the deadline by the gap, and leave at least `SUSPEND_THRESHOLD` for another attempt. The deadline is
+        // `started_at + timeout`, so this moves `started_at`, but never into the future.
+        let earliest_deadline = now + SUSPEND_THRESHOLD;
+        let earliest_start = earliest_deadline.saturating_sub(self.timeout);
+        let postponed_start = (self.started_at + gap).max(earliest_start);
+        self.started_at = postponed_start.min(now);
 
-        self.restart_waiting(now);
+        self.quiet_since = now;
+        self.endpoints.forget_probes();
     }
 
-    /// Closes the link. From now on, [`Target::Anybody`] selects the node that has applied the most entries. Call
-    /// [`Route::begin`] next.
+    /// Closes the link. From now on, [`Target::Anybody`] selects the node that has applied the most entries.
     #[doc(hidden)]
     pub fn prefer_freshest(&mut self) {
         self.link = None;
@@ -253,7 +254,9 @@ impl<C> Route<C> {
     pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
         let Some(probed_index) = self.endpoints.record_probe_result(now, probe, result) else { return };
         let Some(link) = &self.link else { return };
-        if now < link.overdue_at() {
+
+        let has_recent_data = now < self.quiet_since + CHECK_INTERVAL;
+        if has_recent_data {
             return;
         }
 
@@ -261,7 +264,7 @@ impl<C> Route<C> {
         if let Some(status) = probed_endpoint.status()
             && let Some(leader) = self.newer_leader(link, status)
         {
-            // There has been an election. For the rest of this request, searches skip the leader of the old term.
+            // There has been an election, so move to the new leader.
             let reason = format!("did not answer, and {leader} is now the leader of term {}", status.term);
             self.endpoints.all[link.endpoint_index].deposed_in = Some(link.status.term);
             self.leave_node(now, reason.into());
@@ -269,7 +272,7 @@ impl<C> Route<C> {
             self.on_probe_of_connected_node(now);
         } else if self.is_better_than_link(link, probed_endpoint) {
             // The connected node is silent, and the probed one can take over.
-            self.endpoints.all[link.endpoint_index].is_avoided = true;
+            self.endpoints.all[link.endpoint_index].was_slow = true;
             self.leave_node(now, NoAnswerKind::Silent.into());
         }
     }
@@ -286,7 +289,7 @@ impl<C> Route<C> {
         if is_newer { Some(leader) } else { None }
     }
 
-    /// Closes the link if the node has been healthy for too long without replying, or is down and can be replaced.
+    /// Closes the link if the node has failed its probe, or if it has been healthy for too long without replying.
     fn on_probe_of_connected_node(&mut self, now: Duration) {
         let waits_for_leader = self.waits_for_leader();
         let Some(link) = &mut self.link else { return };
@@ -301,13 +304,10 @@ impl<C> Route<C> {
             return;
         };
 
-        let is_healthy = link.record_probe(probed);
-        if is_healthy {
-            self.reply_limit.healthy_probes += 1;
-        }
-        if self.reply_limit.is_reached(link.is_linearizable_read, self.timeout) {
-            let kind = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
-            self.leave_node(now, kind.into());
+        link.record_probe(probed);
+        if link.is_broken(self.peak_healthy_probes, self.timeout) {
+            let reason = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
+            self.leave_node(now, reason.into());
         }
     }
 
@@ -323,23 +323,24 @@ impl<C> Route<C> {
             Target::One(_) | Target::OneAsLeader(_) => false,
         };
         let is_syncing = syncing.is_some_and(|sync_time| sync_time > Duration::ZERO);
-        can_serve && !candidate.is_avoided && !is_syncing
+        can_serve && !candidate.was_slow && !is_syncing
     }
 
-    /// Closes the link because of a probe. The probe results are kept: one may hold the connection to the next node.
+    /// Closes the link because of a probe result. Unlike [`Route::disconnect`], keeps the probe results: one of them
+    /// may hold the connection to the next node.
     fn leave_node(&mut self, now: Duration, reason: NoAnswer) {
         let Some(link) = self.link.take() else { return };
-        self.endpoints.all[link.endpoint_index].set_problem(reason);
-        self.search_started_at = now;
 
-        self.reply_limit.end_wait();
+        self.endpoints.all[link.endpoint_index].problem = Some(reason);
+        self.quiet_since = now;
+        self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
     }
 }
 
 // Handling what arrives on the link.
 impl<C> Route<C> {
     /// Handles a reply line, and returns the outcome if the reply is complete. Fails if the node has rejected the
-    /// request, and no retry can help.
+    /// request and every other node would do the same.
     pub fn received<E: Exchange>(
         &mut self,
         now: Duration,
@@ -366,28 +367,30 @@ impl<C> Route<C> {
     /// Records that some bytes of a reply have arrived.
     #[doc(hidden)]
     pub fn on_data(&mut self, now: Duration) {
-        let Some(link) = &mut self.link else { return };
-        self.reply_limit.end_wait();
+        if let Some(link) = &mut self.link {
+            self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
+            link.healthy_probes = 0;
 
-        if link.is_receiving {
-            // The time between two parts of a reply does not count towards the timeout.
-            self.started_at += now.saturating_sub(link.silent_since);
+            if link.is_receiving {
+                // The time between two parts of a reply does not count towards the timeout.
+                self.started_at += now.saturating_sub(self.quiet_since);
+            }
+            link.is_receiving = true;
         }
-        link.is_receiving = true;
-        link.silent_since = now;
+        self.quiet_since = now;
     }
 
     /// Records that the connected node is busy or not ready, so that the next search prefers other nodes.
     fn record_not_ready(&mut self, now: Duration, reason: &str) {
-        let Some(index) = self.connected_index() else { return };
-        let endpoint = &mut self.endpoints.all[index];
+        let Some(link) = &self.link else { return };
+        let endpoint = &mut self.endpoints.all[link.endpoint_index];
 
         match self.whom {
             Target::Anybody | Target::One(_) => {
                 endpoint.not_ready = Some(NotReady { received_at: now, reason: reason.to_owned() });
             }
             // If this is a busy follower, ask another one for the leader's address.
-            Target::Leader | Target::OneAsLeader(_) => endpoint.is_avoided = true,
+            Target::Leader | Target::OneAsLeader(_) => endpoint.was_slow = true,
         }
     }
 
@@ -396,17 +399,15 @@ impl<C> Route<C> {
             link.is_receiving = false;
         }
 
-        // Further writes that are on their way may be just as slow, so start afresh only once all are answered.
+        // Further writes that are already on their way may be just as slow, so keep the peak until they are answered.
         if !exchange.may_be_committed() {
-            self.reply_limit = ReplyLimit::default();
+            self.peak_healthy_probes = 0;
         }
     }
 
     /// Handles an answer that the exchange did not expect. If a retry can help, disconnects, which causes the retry.
     /// Otherwise returns an error.
     fn retry_or_fail(&mut self, now: Duration, answer: &Answer) -> Result<(), String> {
-        let is_busy_leader = self.waits_for_leader() && matches!(answer, Answer::Error { code: ErrorCode::Busy, .. });
-
         let reason: NoAnswer = match answer {
             Answer::Redirect { leader, address } => {
                 if self.whom != Target::Leader {
@@ -422,8 +423,11 @@ impl<C> Route<C> {
                 format!("says that {leader} is the leader").into()
             }
 
-            _ if is_busy_leader => answer.into(),
-            Answer::Error { code: ErrorCode::Busy, text } => format!("is busy: {text}").into(),
+            // If the request needs this leader, its "busy" goes to the next arm, which keeps the line as it is for
+            // `is_busy_leader`.
+            Answer::Error { code: ErrorCode::Busy, text } if !self.waits_for_leader() => {
+                format!("is busy: {text}").into()
+            }
             _ if is_temporary_failure(answer) => answer.into(),
             Answer::Error { .. } => return Err(format!("answered: {answer}")),
 
@@ -431,36 +435,32 @@ impl<C> Route<C> {
             _ => format!("sent an unexpected answer: {answer}").into(),
         };
 
-        if let Some(index) = self.connected_index() {
-            self.disconnect(now, reason);
-            // This qualifies the problem that `disconnect` has just recorded.
-            self.endpoints.all[index].is_busy_leader = is_busy_leader;
-        }
+        self.disconnect(now, reason);
         Ok(())
     }
 
-    /// Closes the link after an error on it. The next search starts with new probes.
+    /// Closes the link. The next step searches for a node again.
     pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
         let Some(link) = self.link.take() else { return };
-        self.endpoints.all[link.endpoint_index].set_problem(reason);
-        self.search_started_at = now;
 
+        self.endpoints.all[link.endpoint_index].problem = Some(reason);
         self.endpoints.forget_probes();
+        self.quiet_since = now;
     }
 }
 
-/// Returns whether `answer` reports a failure, other than "busy", that may not occur again if the request is resent.
+/// Returns whether `answer` reports a failure that may not occur again if the request is resent.
 fn is_temporary_failure(answer: &Answer) -> bool {
-    use ErrorCode::{NoLeader, TooManyConnections, Unconfirmed};
+    use ErrorCode::{Busy, NoLeader, TooManyConnections, Unconfirmed};
     match answer {
-        Answer::Error { code: NoLeader | TooManyConnections | Unconfirmed, .. } => true,
+        Answer::Error { code: Busy | NoLeader | TooManyConnections | Unconfirmed, .. } => true,
         // The node does not know whether the write will be committed.
         Answer::Unknown { .. } => true,
         _ => answer.is_incomplete_request(),
     }
 }
 
-// Reading the state.
+// Reading the state, mostly to explain a delay or a timeout to the user.
 impl<C> Route<C> {
     pub fn connection(&mut self) -> Option<&mut C> {
         self.link.as_mut().map(|link| &mut link.connection)
@@ -472,11 +472,8 @@ impl<C> Route<C> {
 
     /// Returns the address of the connected node.
     pub fn address(&self) -> Option<&str> {
-        Some(&self.endpoints.all[self.connected_index()?].address)
-    }
-
-    fn connected_index(&self) -> Option<usize> {
-        self.link.as_ref().map(|link| link.endpoint_index)
+        let link = self.link.as_ref()?;
+        Some(&self.endpoints.all[link.endpoint_index].address)
     }
 
     /// Returns the status of the connected node, which may be as old as the connection.
@@ -497,26 +494,37 @@ impl<C> Route<C> {
 
     /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.
     pub fn is_answering(&self, now: Duration) -> bool {
-        self.link.as_ref().is_some_and(|link| now < link.silent_since + 2 * CHECK_INTERVAL)
+        self.link.is_some() && now < self.quiet_since + 2 * CHECK_INTERVAL
     }
 
     /// Returns whether the endpoint is a leader that has answered "busy", and has not gone silent on a later attempt.
     #[doc(hidden)]
     pub fn is_busy_leader(&self, endpoint: &Endpoint<C>) -> bool {
         let is_connected = self.address() == Some(&endpoint.address);
-        let has_gone_silent = is_connected && !self.is_answering(self.last_tick);
-        endpoint.is_busy_leader && !has_gone_silent
+        if is_connected && !self.is_answering(self.last_tick) {
+            return false;
+        }
+
+        // `NoAnswerKind` has no variant for "busy", and a new one would break users of the library. So check the text:
+        // `retry_or_fail` stores the line `error busy …` unchanged only if the request needed that node as the leader.
+        let Some(problem) = &endpoint.problem else { return false };
+        matches!(Answer::decode(&problem.words), Ok(Answer::Error { code: ErrorCode::Busy, .. }))
     }
 
     /// Returns the node whose slow disk is delaying the request, if any.
     pub fn slow_disk(&self) -> Option<NodeId> {
         let endpoints = &self.endpoints.all;
-        let suspects =
-            (0..endpoints.len()).filter(|&index| self.may_wait_for_disk_of(index) && self.is_slow(&endpoints[index]));
+        let is_suspect = |index: usize| self.may_wait_for_disk_of(index) && self.is_slow(&endpoints[index]);
 
         // Prefer the connected node: the request always waits for its disk, but not for every follower's.
-        let slowest =
-            suspects.max_by_key(|&index| (self.connected_index() == Some(index), endpoints[index].longest_sync))?;
+        if let Some(link) = &self.link
+            && is_suspect(link.endpoint_index)
+        {
+            return endpoints[link.endpoint_index].node;
+        }
+
+        let suspects = (0..endpoints.len()).filter(|&index| is_suspect(index));
+        let slowest = suspects.max_by_key(|&index| endpoints[index].longest_sync)?;
         endpoints[slowest].node
     }
 
@@ -526,7 +534,9 @@ impl<C> Route<C> {
             // A leader depends on its followers' disks too. But without a majority, no disk is to blame.
             Target::Leader => self.endpoints.majority_is_up(),
             Target::OneAsLeader(_) => self.endpoints.majority_is_up() && self.link.is_some(),
-            Target::Anybody | Target::One(_) => self.connected_index() == Some(endpoint_index),
+            Target::Anybody | Target::One(_) => {
+                self.link.as_ref().is_some_and(|link| link.endpoint_index == endpoint_index)
+            }
         }
     }
 

@@ -35,13 +35,13 @@ struct Penalty {
     /// oldest reply first, so they are tried in turn.
     not_ready_at: Option<Duration>,
     /// Whether the client has left the node because it was slow or busy.
-    is_avoided: bool,
+    was_slow: bool,
 }
 
 impl Penalty {
     fn of<C>(endpoint: &Endpoint<C>) -> Penalty {
         let not_ready_at = endpoint.not_ready.as_ref().map(|reply| reply.received_at);
-        Penalty { not_ready_at, is_avoided: endpoint.is_avoided }
+        Penalty { not_ready_at, was_slow: endpoint.was_slow }
     }
 }
 
@@ -97,7 +97,7 @@ impl<C> Endpoints<C> {
     fn follower_for_redirect(&self, term: Term) -> Option<usize> {
         let in_term = self.responders().filter(|responder| responder.is_current_in(term));
         let followers = in_term.filter(|responder| self.needs_redirect(responder.status));
-        let best = followers.min_by_key(|follower| follower.endpoint.is_avoided)?;
+        let best = followers.min_by_key(|follower| follower.endpoint.was_slow)?;
         Some(best.index)
     }
 
