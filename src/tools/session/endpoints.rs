@@ -53,6 +53,8 @@ pub struct Endpoint<C> {
     // What has gone wrong during the current request. `forget_problems` clears these fields.
     /// The reason why this endpoint has not served the request: an error, or that it is not the leader.
     pub problem: Option<NoAnswer>,
+    /// Whether `problem` is the answer "busy" to a request that needed this node as the leader.
+    pub(super) is_busy_leader: bool,
     /// The longest disk sync that the node has reported during the request.
     pub longest_sync: Duration,
     /// Whether the client has left this node because it was slow or busy. The next search prefers other nodes, if the
@@ -87,6 +89,7 @@ impl<C> Endpoint<C> {
             probe_schedule: ProbeSchedule::default(),
             supports_disk_request: true,
             problem: None,
+            is_busy_leader: false,
             longest_sync: Duration::ZERO,
             was_slow: false,
             not_ready: None,
@@ -129,6 +132,11 @@ impl<C> Endpoint<C> {
         self.has_failed() && !is_at_connection_limit
     }
 
+    pub(super) fn set_problem(&mut self, problem: NoAnswer) {
+        self.problem = Some(problem);
+        self.is_busy_leader = false;
+    }
+
     fn record_success(&mut self, probe: &Probe, probed: Probed<C>) {
         let NodeStatus { node, leader, role, term, .. } = probed.status;
         self.node = Some(node);
@@ -140,7 +148,7 @@ impl<C> Endpoint<C> {
                 Some(leader) => format!("says that {leader} is the leader"),
                 None => format!("is a {role} in term {term}, with no known leader"),
             };
-            self.problem = Some(NoAnswer::from(problem));
+            self.set_problem(problem.into());
         }
 
         if let Some(sync_time) = probed.syncing {
@@ -153,7 +161,7 @@ impl<C> Endpoint<C> {
     }
 
     fn record_failure(&mut self, error: NoAnswer) {
-        self.problem = Some(error);
+        self.set_problem(error);
         self.not_ready = None;
         self.latest_probe = ProbeResult::Failed;
     }
@@ -164,7 +172,7 @@ impl<C> Endpoint<C> {
     /// 2 s to refuse a connection, so there the user might otherwise never learn that this node is stopped.
     fn record_outdated_failure(&mut self, error: NoAnswer) {
         if self.problem.is_none() && !self.has_probe_result() {
-            self.problem = Some(error);
+            self.set_problem(error);
         }
     }
 }
@@ -267,6 +275,7 @@ impl<C> Endpoints<C> {
     pub(super) fn forget_problems(&mut self) {
         for endpoint in &mut self.all {
             endpoint.problem = None;
+            endpoint.is_busy_leader = false;
             endpoint.deposed_in = None;
             endpoint.not_ready = None;
             endpoint.longest_sync = Duration::ZERO;

@@ -331,7 +331,7 @@ impl<C> Route<C> {
     fn leave_node(&mut self, now: Duration, reason: NoAnswer) {
         let Some(link) = self.link.take() else { return };
 
-        self.endpoints.all[link.endpoint_index].problem = Some(reason);
+        self.endpoints.all[link.endpoint_index].set_problem(reason);
         self.quiet_since = now;
         self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
     }
@@ -408,6 +408,8 @@ impl<C> Route<C> {
     /// Handles an answer that the exchange did not expect. If a retry can help, disconnects, which causes the retry.
     /// Otherwise returns an error.
     fn retry_or_fail(&mut self, now: Duration, answer: &Answer) -> Result<(), String> {
+        let is_busy_leader = self.waits_for_leader() && matches!(answer, Answer::Error { code: ErrorCode::Busy, .. });
+
         let reason: NoAnswer = match answer {
             Answer::Redirect { leader, address } => {
                 if self.whom != Target::Leader {
@@ -423,11 +425,8 @@ impl<C> Route<C> {
                 format!("says that {leader} is the leader").into()
             }
 
-            // If the request needs this leader, its "busy" goes to the next arm, which keeps the line as it is for
-            // `is_busy_leader`.
-            Answer::Error { code: ErrorCode::Busy, text } if !self.waits_for_leader() => {
-                format!("is busy: {text}").into()
-            }
+            _ if is_busy_leader => answer.into(),
+            Answer::Error { code: ErrorCode::Busy, text } => format!("is busy: {text}").into(),
             _ if is_temporary_failure(answer) => answer.into(),
             Answer::Error { .. } => return Err(format!("answered: {answer}")),
 
@@ -435,7 +434,12 @@ impl<C> Route<C> {
             _ => format!("sent an unexpected answer: {answer}").into(),
         };
 
-        self.disconnect(now, reason);
+        if let Some(link) = &self.link {
+            let endpoint_index = link.endpoint_index;
+            self.disconnect(now, reason);
+            // This qualifies the problem that `disconnect` has just recorded.
+            self.endpoints.all[endpoint_index].is_busy_leader = is_busy_leader;
+        }
         Ok(())
     }
 
@@ -443,17 +447,17 @@ impl<C> Route<C> {
     pub fn disconnect(&mut self, now: Duration, reason: NoAnswer) {
         let Some(link) = self.link.take() else { return };
 
-        self.endpoints.all[link.endpoint_index].problem = Some(reason);
+        self.endpoints.all[link.endpoint_index].set_problem(reason);
         self.endpoints.forget_probes();
         self.quiet_since = now;
     }
 }
 
-/// Returns whether `answer` reports a failure that may not occur again if the request is resent.
+/// Returns whether `answer` reports a failure, other than "busy", that may not occur again if the request is resent.
 fn is_temporary_failure(answer: &Answer) -> bool {
-    use ErrorCode::{Busy, NoLeader, TooManyConnections, Unconfirmed};
+    use ErrorCode::{NoLeader, TooManyConnections, Unconfirmed};
     match answer {
-        Answer::Error { code: Busy | NoLeader | TooManyConnections | Unconfirmed, .. } => true,
+        Answer::Error { code: NoLeader | TooManyConnections | Unconfirmed, .. } => true,
         // The node does not know whether the write will be committed.
         Answer::Unknown { .. } => true,
         _ => answer.is_incomplete_request(),
@@ -501,14 +505,8 @@ impl<C> Route<C> {
     #[doc(hidden)]
     pub fn is_busy_leader(&self, endpoint: &Endpoint<C>) -> bool {
         let is_connected = self.address() == Some(&endpoint.address);
-        if is_connected && !self.is_answering(self.last_tick) {
-            return false;
-        }
-
-        // `NoAnswerKind` has no variant for "busy", and a new one would break users of the library. So check the text:
-        // `retry_or_fail` stores the line `error busy …` unchanged only if the request needed that node as the leader.
-        let Some(problem) = &endpoint.problem else { return false };
-        matches!(Answer::decode(&problem.words), Ok(Answer::Error { code: ErrorCode::Busy, .. }))
+        let has_gone_silent = is_connected && !self.is_answering(self.last_tick);
+        endpoint.is_busy_leader && !has_gone_silent
     }
 
     /// Returns the node whose slow disk is delaying the request, if any.
