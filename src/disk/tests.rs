@@ -536,3 +536,9 @@ fn encoding_an_unreadable_record_panics() {
         assert!(result.is_err(), "{record:?}");
     }
 }
+
+/// Returns any file in place of a snapshot, for a chunk that is never read.
+pub fn dummy_snapshot_file(meta: SnapshotMeta) -> super::SnapshotFile {
+    let file = std::fs::File::open(std::env::current_exe().unwrap()).unwrap();
+    super::SnapshotFile::new(1, meta, file)
+}

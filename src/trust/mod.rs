@@ -264,7 +264,7 @@ mod tests {
     use super::*;
     use crate::event::advice::TWO_CLUSTERS_HELP;
     use crate::raft::rules::Paper;
-    use crate::types::{ClusterId, Command, Disk, EntryId, Names};
+    use crate::types::{ClusterId, Command, Disk, Entry, EntryId, Names};
 
     const CLUSTER: Option<ClusterId> = Some(ClusterId(1));
 
@@ -363,6 +363,18 @@ mod tests {
     fn a_readmitted_vote_counts_only_in_later_terms() {
         let trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO, EntryId::new(9, 2)]));
         assert_eq!([1, 2, 3].map(|term| trust.vote_counts(NodeId(2), term)), [false, false, true]);
+        assert_eq!([2, 3].map(|term| trust.readmitted_with(NodeId(2), term)), [None, Some(DiskId(2))]);
+    }
+
+    #[test]
+    fn a_peer_whose_readmit_was_overwritten_needs_no_other() {
+        let local = Hello { size: 3, ..hello(1, None, EntryId::ZERO) };
+        let mut trust = Trust::new(local, identity(CLUSTER, [EntryId::ZERO; 2]), &Paper);
+        let readmit = Entry { id: EntryId::new(2, 1), command: Command::Readmit { node: NodeId(2), disk: DiskId(22) } };
+        trust.check_sender(&hello(2, CLUSTER, EntryId::ZERO), None, &[(2, readmit)].into());
+
+        let decision = trust.decide_readmission(NodeId(2), true, &DiskEntries::new());
+        assert!(matches!(decision, Readmission::NotRefused), "{decision:?}");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::faults::LinkFaults;
 use super::link::MIN_CONNECTION_AGE;
-use super::tests::{MockPeer, NO_REPLY_TIMEOUT, append_entries, vote, wait_for};
+use super::tests::{MockPeer, NO_REPLY_TIMEOUT, append_entries, chunk, vote, wait_for};
 use crate::types::NodeId;
 use crate::wire::fault::{CutDirection, Fault, Held};
 
@@ -59,6 +59,10 @@ fn dropped_request_starts_the_reply_timer_and_heal_stops_it() {
 
     inject(&peer, Fault::Heal);
     assert!(!is_timer_running(&peer));
+
+    inject(&peer, cut_to_peer());
+    peer.link.enqueue(chunk());
+    wait_for("the reply timer of a chunk", || is_timer_running(&peer).then_some(()));
 }
 
 #[test]

@@ -1,14 +1,17 @@
 //! What the sender thread concludes from the end of a connection to a mock peer, and when it connects again.
 
 use std::io::Write;
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::faults::LinkFaults;
 use super::link::MIN_CONNECTION_AGE;
-use super::tests::{Connection, MockPeer, NO_REPLY_TIMEOUT, append_entries, vote, wait_for};
-use crate::event::PeerState;
+use super::outbox::OutboxItem;
+use super::tests::{Connection, MockPeer, NO_REPLY_TIMEOUT, append_entries, chunk, vote, wait_for};
+use crate::event::{PeerState, Reason};
 use crate::node::inbox::Incoming;
 use crate::node::limits::{BACK_OFF_RANGE, OLD_VERSION_BACK_OFF};
 use crate::raft::ready::Input;
@@ -27,6 +30,13 @@ fn take_reports(peer: &MockPeer) -> Vec<Incoming> {
     let mut reports = Vec::new();
     peer.inbox.take_all(&mut reports, Some(Instant::now()));
     reports
+}
+
+fn reason_for_loss(peer: &MockPeer) -> Option<Reason> {
+    take_reports(peer).into_iter().find_map(|report| match report {
+        Incoming::Input(Input::Peer { state: PeerState::Lost, why, .. }) => Some(why),
+        _ => None,
+    })
 }
 
 fn count_version_errors(peer: &MockPeer) -> usize {
@@ -85,8 +95,7 @@ fn older_peer_gets_a_long_back_off_that_its_hello_does_not_end() {
         failed_at = Instant::now();
         send_error(&mut connection, "bad-request");
     }
-    let is_loss = |report: &Incoming| matches!(report, Incoming::Input(Input::Peer { state: PeerState::Lost, .. }));
-    wait_for("the end of the connection", || take_reports(&peer).iter().any(is_loss).then_some(()));
+    wait_for("the end of the connection", || reason_for_loss(&peer));
 
     peer.connect_back();
     let (_, usual_max_delay) = BACK_OFF_RANGE;
@@ -139,9 +148,52 @@ fn entries_that_have_waited_for_a_connection_are_dropped() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
     let connection = peer.accept();
     peer.link.send(append_entries(1, "é"), None);
+    peer.link.enqueue(chunk());
     peer.link.send(vote(2), None);
 
     let mut connection = peer.answer(connection);
 
     assert_eq!(peer.receive(&mut connection), vote(2));
+    assert!(!take_reports(&peer).iter().any(|report| matches!(report, Incoming::SnapshotUnreadable(_))));
+}
+
+#[test]
+fn late_news_about_an_earlier_connection_does_not_close_the_current_one() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+    let connection = peer.answer(peer.accept());
+    let earlier = peer.link.outbound().unwrap().stream;
+    drop(connection);
+    let mut connection = peer.answer(peer.accept());
+
+    peer.link.outbox.force_push(OutboxItem::Closed(earlier));
+    peer.link.send(vote(1), None);
+
+    assert_eq!(peer.receive(&mut connection), vote(1));
+}
+
+#[test]
+fn stalled_write_ends_when_the_peer_connects_again_or_closes() {
+    let other_listener = TcpListener::bind("127.0.0.1:0").unwrap();
+
+    for has_restarted in [true, false] {
+        let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+        let mut connection = peer.answer(peer.accept());
+        // This is more than the socket's buffers hold.
+        peer.link.outbox.force_push(OutboxItem::Rest(vec![0; 32 << 20]));
+        connection.stream().peek(&mut [0]).unwrap();
+
+        let reason = if has_restarted {
+            // The sender looks only for a connection that is newer than the stall, so keep making new ones.
+            let inbound = Arc::new(TcpStream::connect(other_listener.local_addr().unwrap()).unwrap());
+            wait_for("the end of the write", || {
+                peer.link.peer_connected(1, &inbound);
+                reason_for_loss(&peer)
+            })
+        } else {
+            drop(connection);
+            wait_for("the end of the write", || reason_for_loss(&peer))
+        };
+
+        assert_eq!(reason == Reason::ConnectedAgain, has_restarted, "{reason}");
+    }
 }

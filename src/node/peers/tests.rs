@@ -10,12 +10,13 @@ use super::faults::LinkFaults;
 use super::link::{Link, MIN_CONNECTION_AGE, hello_line};
 use super::outbox::{OutboxItem, Outgoing, Payload};
 use super::sender::Sender;
+use crate::disk::tests::dummy_snapshot_file;
 use crate::node::gate::PauseGate;
 use crate::node::inbox::{Inbox, Incoming};
-use crate::node::limits::BACK_OFF_RANGE;
+use crate::node::limits::{BACK_OFF_RANGE, OUTBOX_MESSAGES};
 use crate::node::queue::Queue;
-use crate::types::message::{Body, Message};
-use crate::types::{ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, NodeId};
+use crate::types::message::{Body, Message, SendChunk};
+use crate::types::{ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, NodeId, SnapshotMeta};
 use crate::wire::lines::{Line, LineReader};
 use crate::wire::peer::decode;
 use crate::wire::socket;
@@ -128,6 +129,12 @@ pub fn append_entries(term: u64, text: &str) -> Message {
 pub fn outgoing_text(length: usize) -> Outgoing {
     let payload = Payload::Message { message: append_entries(1, &"x".repeat(length)), request_disk: None };
     Outgoing { payload, readmission: EntryId::ZERO }
+}
+
+pub fn chunk() -> Payload {
+    let meta = SnapshotMeta { last: EntryId::new(1, 1), sum: 0, bytes: 0, crc: 0 };
+    let chunk = SendChunk { to: NodeId(2), term: 1, meta, offset: 0, bytes: 0 };
+    Payload::Chunk { file: Arc::new(dummy_snapshot_file(meta)), chunk }
 }
 
 pub fn vote(term: u64) -> Message {
@@ -278,4 +285,13 @@ fn reconnect_delay_grows_to_its_maximum_and_no_further() {
         delays.push(failed_at.elapsed());
     }
     assert!(delays.iter().all(|delay| *delay >= max_delay / 2), "a delay is too short: {delays:?}");
+}
+
+#[test]
+fn message_that_a_full_outbox_drops_is_not_counted() {
+    let link = Link::new(NodeId(2), "", hello(1));
+    for _ in 0..=OUTBOX_MESSAGES {
+        link.send(vote(1), None);
+    }
+    assert_eq!(link.sent().messages, OUTBOX_MESSAGES as u64);
 }

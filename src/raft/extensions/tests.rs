@@ -6,8 +6,9 @@ use std::time::Duration;
 use super::missing_entry::MAX_TERM_LAG;
 use crate::event::EventKind;
 use crate::raft::ready::{Effect, Input};
-use crate::raft::rules::Paper;
+use crate::raft::rules::{Paper, Rules};
 use crate::raft::{Config, Raft};
+use crate::trust::TrustRules;
 use crate::types::message::{Body, Conflict, Message};
 use crate::types::{
     ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, Identity, MAX_NUMBER, NodeId, Persistent, Role,
@@ -235,6 +236,29 @@ fn snapshot_of_committed_entries_is_acknowledged_only_with_their_checksum() {
         let meta = SnapshotMeta { last: EntryId::new(2, 1), sum, ..LEADER_SNAPSHOT };
         assert_eq!(step(&mut raft, chunk_of(meta, "語")).sent_to_peer, [reply]);
     }
+}
+
+#[derive(Debug)]
+struct NoComparison;
+
+impl TrustRules for NoComparison {}
+
+impl Rules for NoComparison {
+    fn compares_contents(&self) -> bool {
+        false
+    }
+}
+
+#[test]
+fn without_the_comparison_any_snapshot_is_accepted() {
+    let mut raft = start_with_two_entries();
+    raft.config.rules = &NoComparison;
+
+    step(&mut raft, snapshot_chunk());
+    assert_eq!(step(&mut raft, snapshot_stored(false)).sent_to_peer, [Body::Matched { index: 5, round: 0 }]);
+
+    let other_checksum = SnapshotMeta { sum: 8, ..LEADER_SNAPSHOT };
+    assert_eq!(step(&mut raft, chunk_of(other_checksum, "語")).sent_to_peer, [Body::Matched { index: 5, round: 0 }]);
 }
 
 #[test]

@@ -395,3 +395,12 @@ fn a_busy_node_is_no_busy_leader_if_any_node_may_serve_the_request() {
     assert!(!is_busy_leader(&client));
     assert_eq!(client.route.endpoints().all[0].problem.as_deref(), Some("is busy: zu viel"));
 }
+
+#[test]
+fn an_answer_after_a_disconnect_marks_no_node_as_busy() {
+    let mut client = connected_to_leader();
+    client.route.disconnect(client.now, NoAnswerKind::Closed.into());
+
+    assert_eq!(client.receive("error busy zu viel"), Ok(()));
+    assert!(!is_busy_leader(&client));
+}
