@@ -107,6 +107,8 @@ fn older_peer_gets_a_long_back_off_that_its_hello_does_not_end() {
 
 #[test]
 fn connections_that_close_quickly_lengthen_the_back_off() {
+    let (_, max_delay) = BACK_OFF_RANGE;
+
     // On a busy machine, a connection may last long enough to reset the back-off. Then try again.
     let delay = wait_for("six short connections in a row", || {
         let started_at = Instant::now();
@@ -118,10 +120,11 @@ fn connections_that_close_quickly_lengthen_the_back_off() {
         }
 
         peer.accept();
-        (started_at.elapsed() < MIN_CONNECTION_AGE).then(|| closed_at.elapsed())
+        let delay = closed_at.elapsed();
+        let is_conclusive = delay >= max_delay / 2 || started_at.elapsed() < MIN_CONNECTION_AGE;
+        is_conclusive.then_some(delay)
     });
 
-    let (_, max_delay) = BACK_OFF_RANGE;
     assert!(delay >= max_delay / 2, "{delay:?}");
 }
 
