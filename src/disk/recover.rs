@@ -131,14 +131,20 @@ impl Replay {
     /// Returns the name of a file that was written after the damaged part was synced. If there is one, the damage is
     /// not from a crash.
     fn file_written_later(&self, number: u64, condition: Condition) -> Option<String> {
-        match condition {
-            Condition::Intact => None,
-            // A log file is synced before the next one is created.
-            _ if number < self.last => Some(wal_name(number + 1)),
-            // A snapshot gets its final name only after the opening batch of its log file is synced.
-            Condition::Incomplete(_) if self.result.snapshot == Some(number) => Some(snapshot_name(number)),
-            Condition::Incomplete(_) | Condition::TornWrite => None,
+        if matches!(condition, Condition::Intact) {
+            return None;
         }
+
+        // A log file is synced before the next one is created.
+        if number < self.last {
+            return Some(wal_name(number + 1));
+        }
+
+        // A snapshot gets its final name only after the opening batch of its log file is synced.
+        if matches!(condition, Condition::Incomplete(_)) && self.result.snapshot == Some(number) {
+            return Some(snapshot_name(number));
+        }
+        None
     }
 
     /// Fails if the file `number` has another owner (a node and its data directory) than the previous file.

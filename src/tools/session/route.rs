@@ -425,7 +425,7 @@ impl<C> Route<C> {
                 format!("says that {leader} is the leader").into()
             }
 
-            _ if is_busy_leader => answer.into(),
+            Answer::Error { code: ErrorCode::Busy, .. } if is_busy_leader => answer.into(),
             Answer::Error { code: ErrorCode::Busy, text } => format!("is busy: {text}").into(),
             _ if is_temporary_failure(answer) => answer.into(),
             Answer::Error { .. } => return Err(format!("answered: {answer}")),
