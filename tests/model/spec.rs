@@ -18,7 +18,8 @@
 //!
 //! # What is left out
 //!
-//! - Two nodes without their data at the same time, which the manual (client/docs/data.md) rules out.
+//! - Two nodes without their data at the same time, which only five or more nodes survive. The simulation
+//!   `double_wipes` tests that.
 //! - Snapshots, reads, disks that lose only some entries, restores from backups, and the disks of other clusters.
 //! - The start of a cluster. Here, the first entry has registered each node's first disk before the first move.
 //! - Timers, pre-vote and liveness. Any node may start an election at any time.

@@ -23,7 +23,7 @@ pub fn run(seed: u64, options: RunOptions) -> Outcome {
 }
 
 impl Profile {
-    fn with_frequent_wipes(rng: &mut Random) -> Profile {
+    pub fn with_frequent_wipes(rng: &mut Random) -> Profile {
         let base = Profile::generate(rng);
         Profile {
             size: 5,
