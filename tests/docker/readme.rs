@@ -21,7 +21,7 @@ const FIRST_SCREEN_LINES: usize = 24;
 /// Returns the shell commands in the first `line_count` lines of the README.
 fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
     let code = README.lines().take(line_count).flat_map(|line| {
-        let is_in_code_block = ["docker ", "cargo ", "PRE_VOTE="].iter().any(|start| line.starts_with(start));
+        let is_in_code_block = ["docker ", "cargo "].iter().any(|start| line.starts_with(start));
         line.split('`').skip(usize::from(!is_in_code_block)).step_by(2)
     });
     code.filter(|code| code.contains("docker ") || code.starts_with("cargo "))
@@ -48,7 +48,8 @@ fn run_readme_command(part: &str) -> String {
 
 /// Returns the first command in a code block of `page` that contains `part`.
 fn page_command(page: &str, part: &str) -> String {
-    manual::read(page).lines().find(|line| line.starts_with("docker ") && line.contains(part)).expect(part).to_owned()
+    let is_command = |line: &&str| line.starts_with("docker ") || line.starts_with("PRE_VOTE=");
+    manual::read(page).lines().filter(is_command).find(|line| line.contains(part)).expect(part).to_owned()
 }
 
 /// Saves the log output with the README's command. Returns the contents of the file.
@@ -125,7 +126,7 @@ fn commands_without_docker_append_a_string() {
 
 /// Follows the README's walk-through on a cluster without pre-vote and marks, and then removes the containers.
 pub fn walk_through_works_without_pre_vote(cluster: &ComposeCluster) {
-    let mut compose_up = compose(command("PRE_VOTE=off "));
+    let mut compose_up = compose(&page_command("client/docs/cluster.md", "PRE_VOTE=off "));
     compose_up.env("MARKS", "off").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
     run_ok(compose_up.arg("-d"));
     assert!(run_readme_command("client append").starts_with("ok "));

@@ -6,7 +6,7 @@
 //! - `imports.rs`: which module may import which.
 //! - `references.rs`: no reference to a file, function or heading that does not exist.
 //! - `shell_commands.rs`: the commands in the manual and in messages work in every user's shell.
-//! - `pages.rs`: README.md lists each page, a word has one definition, and a warning precedes a deletion.
+//! - `pages.rs`: README.md is short and lists each page, a word has one definition, and a warning precedes a deletion.
 //! - `repairs.rs`: each repair of a node's data reads from top to bottom.
 //! - `log_excerpt.rs`: the log lines in README.md are unedited.
 //!

@@ -26,6 +26,15 @@ fn readme_links_to_every_page() {
     fail_if_any(errors, "Add the page to a table at the end of README.md.");
 }
 
+#[test]
+fn readme_is_short() {
+    let readme = read("README.md");
+    let line_count = readme.lines().count();
+    let word_count = readme.split_whitespace().count();
+
+    assert!(line_count <= 270 && word_count <= 1850, "{line_count} lines, {word_count} words: move details to a page");
+}
+
 /// The manual puts a word in italics where it defines it.
 #[test]
 fn story_and_puzzle_are_defined_once() {
