@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::cluster::{
-    ComposeCluster, THREE_NODES, compose, docker, run_manual_block, run_manual_command, run_ok, wait_for,
+    ComposeCluster, THREE_NODES, build_image, compose, docker, run_manual_block, run_manual_command, run_ok, wait_for,
 };
 use crate::manual;
 
@@ -59,4 +59,31 @@ pub fn recovery_procedures_work(cluster: &ComposeCluster) {
     let reply = cluster.run_client(&["readmit", "node_3"]);
     assert!(reply.ends_with(" node_3 is trusted again, with its new disk\n"), "{reply}");
     cluster.assert_replicated(&THREE_NODES, &["SET 5"]);
+}
+
+/// The page's `client node` command must find the data that `client cluster` has written, and listen where the client
+/// looks by default. The commands run in a container without a network, where the default ports are free.
+#[test]
+#[ignore = "needs Docker"]
+fn node_started_alone_without_docker_has_the_strings_of_its_cluster() {
+    let page = manual::read("client/docs/data.md");
+    let [cluster, node] = ["client cluster N ", "client node --id 3 "]
+        .map(|start| page.split('`').find(|code| code.starts_with(start)).expect(start));
+    let cluster = cluster.replace(" N ", " 3 ");
+    build_image();
+
+    // The script types `quit` into the cluster once node_3 has saved the commit of the string.
+    let script = format!(
+        "unset RAFT_LAB_IMAGE
+         wait_until() {{ timeout 60 sh -c \"until $1; do sleep 0.1; done\"; }}
+         {{
+           wait_until 'grep -qs START run.log' && entry=$(client append привет | cut -d ' ' -f 2) &&
+             wait_until \"grep -qs ^$entry DIR/node_3/committed\"
+           echo quit
+         }} | {cluster} > run.log
+         {node} > node.log &
+         wait_until 'grep -qs START node.log' && client log --node 3"
+    );
+    let output = docker(&["run", "--rm", "-w", "/tmp", "--network", "none", "raft-lab", "sh", "-c", &script]);
+    assert!(output.ends_with(" \"привет\"\n"), "{output}");
 }

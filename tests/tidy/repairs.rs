@@ -64,3 +64,23 @@ fn repair_puts_copies_in_place_like_a_restore() {
     let block = format!("```\n{}\n```", commands.join("\n"));
     assert!(read(PAGE).contains(&block), "{PAGE} lacks these commands:\n{block}");
 }
+
+/// Otherwise a reader with five nodes starts only a part of the cluster, or leaves the ports of two nodes closed.
+#[test]
+fn advice_for_five_nodes_names_every_further_container() {
+    let compose_file = read("docker-compose.yml");
+    let after_profile = compose_file.split("profiles: [\"five\"]\n    container_name: ").skip(1);
+    let containers = Vec::from_iter(after_profile.filter_map(|text| text.lines().next()));
+    assert_eq!(containers.len(), 3, "only {containers:?} found: the scanner is broken");
+
+    let mut errors = Vec::new();
+    for path in [PAGE, "client/docs/backup.md", "client/docs/cluster.md"] {
+        let page = read(path);
+        let names_all = |paragraph: &str| containers.iter().all(|container| paragraph.contains(container));
+        if !page.split("\n\n").any(|paragraph| paragraph.contains("five nodes") && names_all(paragraph)) {
+            errors.push(path.to_owned());
+        }
+    }
+
+    fail_if_any(errors, &format!("The paragraph about five nodes must name {containers:?}."));
+}

@@ -24,9 +24,14 @@ fn read_committed_file(cluster: &TestCluster, node: usize) -> String {
     fs::read_to_string(cluster.data_dir(node).join("committed")).unwrap_or_default()
 }
 
-/// Appends a string, and waits until every running node has saved the id of its last entry in its `committed` file.
+/// Appends a string, and waits until every running node has saved its commit.
 pub fn commit_on_all_nodes(cluster: &TestCluster, text: &str) {
     cluster.append(text);
+    wait_until_commit_is_saved(cluster);
+}
+
+/// Waits until the running nodes have equal logs, and each has saved the id of its last entry in its `committed` file.
+pub fn wait_until_commit_is_saved(cluster: &TestCluster) {
     cluster.wait_for_equal_logs();
     let has_saved_last_id =
         |node| Some(read_committed_file(cluster, node).starts_with(&format!("{} ", cluster.status(node)?.last)));
