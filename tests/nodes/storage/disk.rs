@@ -81,16 +81,21 @@ fn append_until_errors(
     [2, 3].into_iter().for_each(|node| cluster.start_node(node));
     let leader = cluster.wait_for_leader();
     let nodes: Vec<_> = (1..=3).map(|node| cluster.address(node)).collect();
+
+    // This many strings exceed the limit several times over.
+    let max_strings = 1000;
     let mut string_count = 0;
-    while cluster.log_lines_with(1, " ERROR ").len() < error_count {
+    while string_count < max_strings && cluster.log_lines_with(1, " ERROR ").len() < error_count {
         let text = format!("{string_count} {}", "x".repeat(string_bytes));
         // Give each append its own deadline, because hundreds of appends can take long on a busy disk. Use a new client
         // each time, so that the added sessions make the snapshots larger.
         let appended = RetryingClient::new(nodes.clone(), leader - 1).append(&text, Instant::now() + TEST_TIMEOUT);
         appended.unwrap_or_else(|error| cluster.fail(&error));
         string_count += 1;
-        assert!(string_count < 1000, "the disk of node 1 never fills up");
     }
+
+    // A node retries a write to a full disk before it logs the error. The others may take all strings in that time.
+    cluster.wait_for_log_lines(1, " ERROR ", error_count);
     (cluster, string_count)
 }
 
