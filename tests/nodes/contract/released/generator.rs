@@ -161,7 +161,7 @@ fn new_fixture_has_keys_and_sessions_in_its_snapshot_and_after_it() {
 
 #[test]
 fn released_fixtures_have_keys_and_sessions_in_a_snapshot_and_after_it() {
-    for release in ["c5d832f", "d0f983f", "b321fd9", "3e4bf44"] {
+    for release in ["c5d832f", "d0f983f", "b321fd9", "3e4bf44", "d9f0a30"] {
         for fixture in ["snapshots", "lost-disk"] {
             assert_has_keys_and_sessions_in_both_formats(&releases_dir().join(release).join(fixture));
         }
