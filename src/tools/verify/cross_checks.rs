@@ -168,14 +168,14 @@ impl CrossChecks {
         let entry = copy.value;
         let leader = copy.line.node;
         let term = copy.line.term;
-        if terms.with_two_leaders.contains(&term) {
-            return None;
-        }
         let change = self.term_change_past(follower_disk, term)?;
 
         let has_skipped_term = change.last_line.term < term;
         let detail = if has_skipped_term {
             format!("which never reached term {term}")
+        } else if terms.with_two_leaders.contains(&term) {
+            // The other leader may have had the copy deleted.
+            return None;
         } else {
             let log_end = change.log_end?;
             let has_entry = terms.log_contains(log_end, entry)?;
