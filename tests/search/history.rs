@@ -11,13 +11,13 @@ use std::sync::Arc;
 use super::cluster_state::{ClusterState, Node};
 use super::hashing::{Permutation, StateHasher};
 use crate::raft::Raft;
-use crate::types::{Entry, EntryId, NodeId, Role, Term};
+use crate::types::{Entry, NodeId, Role, Term};
 use crate::verify::property::Property;
 
 #[derive(Clone, Debug, Default)]
 pub struct History {
     /// Every leader so far, with its log at the time of its election.
-    leaders: BTreeMap<(Term, NodeId), Arc<[EntryId]>>,
+    leaders: BTreeMap<(Term, NodeId), Arc<[Entry]>>,
     committed_entries: Vec<CommittedEntry>,
 }
 
@@ -60,7 +60,7 @@ impl History {
         // Reconstruct the log at the time of the election by leaving out the entries of the leader's own term.
         let log = raft.log();
         let all_entries = log.range(1, log.last().index);
-        let log_at_election = all_entries.map(|entry| entry.id).filter(|entry_id| entry_id.term < term);
+        let log_at_election = all_entries.filter(|entry| entry.id.term < term).cloned();
         self.leaders.insert((term, id), log_at_election.collect());
     }
 
@@ -85,7 +85,7 @@ impl History {
     fn check_leader_completeness(&self, violations: &mut Vec<Property>) {
         for (&(leader_term, _), leader_log) in &self.leaders {
             for CommittedEntry { entry, commit_term } in &self.committed_entries {
-                if *commit_term < leader_term && !leader_log.contains(&entry.id) {
+                if *commit_term < leader_term && !leader_log.contains(entry) {
                     violations.push(Property::LeaderCompleteness);
                     return;
                 }

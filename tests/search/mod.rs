@@ -28,6 +28,7 @@ mod goal;
 pub mod hashing;
 mod history;
 mod pruning;
+mod real_logs;
 mod search_state;
 mod solution;
 

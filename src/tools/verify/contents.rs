@@ -43,7 +43,10 @@ impl Contents {
 
         let checksum = match span.sum {
             Some(logged_checksum) => logged_checksum,
-            None => self.compute_checksum(span, terms)?,
+            None => {
+                let prev_checksum = self.checksum_before(span.first, terms)?;
+                checksum_after(prev_checksum, span)?
+            }
         };
         self.record_checksum(line, span.last, checksum)
     }
@@ -75,25 +78,6 @@ impl Contents {
         Some(contradiction(Property::LogMatching, earlier_line, line, reason))
     }
 
-    /// Computes the checksum for a line that shows none, because its span is a single entry. Returns `None` unless the
-    /// line shows that entry in full and the checksum of the log before it is known.
-    fn compute_checksum(&self, span: &Span, terms: &Terms) -> Option<u32> {
-        let prev_checksum = self.checksum_before(span.first, terms)?;
-
-        let last_text = &span.closing;
-        let content = match last_text {
-            EntryText::Noop => Content::Noop,
-            EntryText::Text(text) => Content::Text(text),
-            // `Words` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
-            // The first release escaped fewer characters, so with a Unicode escape the checksum depends on the release.
-            EntryText::Words(command) if command.contains("\\u{") => return None,
-            EntryText::Words(command) => Content::Words(command),
-            // The line shows only a part of the text.
-            EntryText::Long { .. } | EntryText::LongWrite { .. } => return None,
-        };
-        Some(chain(prev_checksum, span.last, content))
-    }
-
     /// Returns the checksum of all entries that precede `entry`, if known.
     fn checksum_before(&self, entry: EntryId, terms: &Terms) -> Option<u32> {
         if entry.index == 1 {
@@ -104,6 +88,27 @@ impl Contents {
         let checksum = self.checksums.get(&prev_entry)?;
         Some(checksum.value)
     }
+}
+
+/// Returns the checksum of a log through `span`, given the checksum of the entries before it. Returns `None` if the
+/// line shows neither the checksum nor all that is needed to compute it.
+pub fn checksum_after(prev_checksum: u32, span: &Span) -> Option<u32> {
+    if span.sum.is_some() {
+        return span.sum;
+    }
+
+    // Without a checksum, the span is a single entry.
+    let content = match &span.closing {
+        EntryText::Noop => Content::Noop,
+        EntryText::Text(text) => Content::Text(text),
+        // `Words` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
+        // The first release escaped fewer characters, so with a Unicode escape the checksum depends on the release.
+        EntryText::Words(command) if command.contains("\\u{") => return None,
+        EntryText::Words(command) => Content::Words(command),
+        // The line shows only a part of the text.
+        EntryText::Long { .. } | EntryText::LongWrite { .. } => return None,
+    };
+    Some(chain(prev_checksum, span.last, content))
 }
 
 /// Returns the text that an APPEND or COMMIT line shows for `entry`, which must be the first or last of its span.

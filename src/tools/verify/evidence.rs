@@ -9,7 +9,7 @@ use crate::event::Event;
 pub type SharedEvent = Arc<Event>;
 
 /// A value that the audit has learned, and the line that shows it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Logged<T> {
     pub value: T,
     pub line: SharedEvent,

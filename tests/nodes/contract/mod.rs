@@ -3,7 +3,8 @@
 //! (`line_protocol`), the Docker files (`compose`), the library's old paths (`library`) and stored data (`released`).
 //!
 //! Most submodules test the interfaces as released in commit cbf6e5b. `later_additions` tests the interfaces added by
-//! commit 4624594. `stories` tests the script format of `client play`, which was released later still.
+//! commit 4624594. `stories` tests the script format of `client play`, which was released later still, and
+//! `verdicts` tests the grades and claims of stored stories.
 //!
 //! The expected replies are string literals, so that they are independent of the project's own encoders and parsers.
 //! Change an expected reply only if the release had a bug. A newer version may add fields to the end of any reply.
@@ -17,6 +18,7 @@ mod line_protocol;
 mod programs;
 mod released;
 mod stories;
+mod verdicts;
 mod versions;
 
 /// The expected output of `node --version`. Only the version number may change between releases.
