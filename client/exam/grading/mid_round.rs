@@ -7,7 +7,7 @@
 use raft_lab::types::NodeId;
 
 use super::result::{CheckError, CheckResult, evidence_lines};
-use super::single_node::{NO_ENTRY_SENT, append_until_taken, start_as_leader};
+use super::single_node::{NO_ENTRY_SENT, NO_REGULAR_HEARTBEATS, append_until_taken, start_as_leader};
 use super::trial::Trial;
 use super::votes::STUDENT_NODE;
 use crate::exam::student::history::{RUN_START, RecordedCall};
@@ -106,9 +106,12 @@ fn run_until_heartbeat_in_flight(trial: &mut Trial) -> Result<NodeId, CheckError
                 return Ok(follower);
             }
         }
+
+        // A reply may be in flight, which `timer 1` does not deliver. First let the leader finish that round.
+        trial.wait_until(1.0, |trial| trial.world.in_flight.is_empty())?;
         trial.execute("timer 1")?;
     }
-    trial.inconclusive_with_problem("the check needs a leader that keeps sending heartbeats")
+    trial.inconclusive_with_problem(NO_REGULAR_HEARTBEATS)
 }
 
 /// A requirement of the course assignment, and a hint for the student.

@@ -87,6 +87,9 @@ fn check_win_with_two_votes(mut trial: Trial) -> CheckResult {
 
 // The remaining checks need node_1 as the leader.
 
+/// The reason why a check is inconclusive if the leader's heartbeats stop.
+pub const NO_REGULAR_HEARTBEATS: &str = "the check needs a leader that keeps sending heartbeats";
+
 /// Starts the student's node and waits until it is the leader. Both stubs vote for it and accept its heartbeats.
 pub fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     let mut trial = start_serving_nodes(world, &["play 2 votes", "play 3 votes"])?;

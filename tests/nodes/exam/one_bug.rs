@@ -1,6 +1,6 @@
 //! Tests that a bug in a student's node does not fail checks of `client exam` that have another subject.
 
-use super::{run_exam, variant, variant_with_change};
+use super::{assert_pass, run_exam, variant, variant_with_change};
 
 /// The leader's first heartbeat comes after it has answered `is_leader()`, and it answers the client just as a round
 /// begins. A check that does not wait between two rounds therefore stops a follower, or appends, during one.
@@ -11,6 +11,13 @@ fn race_with_heartbeats_fails_only_mid_round() {
     let verdicts = run_exam([&variant("answers_as_round_begins")], &checks, "");
     let results = checks.map(|check| verdicts.verdict("answers_as_round_begins", check));
     assert_eq!(results, ["ok", "ok", "ok", "FAIL"], "{}", verdicts.report);
+}
+
+/// With this node's interval, the check's wait for two heartbeats ends while the leader is waiting for a reply.
+#[test]
+#[ignore = "needs python3"]
+fn reply_in_flight_does_not_make_mid_round_inconclusive() {
+    assert_pass(&[variant("schedules_first")], "mid-round");
 }
 
 #[test]
