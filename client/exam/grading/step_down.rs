@@ -4,12 +4,16 @@
 //! These checks are not graded, because the assignment's code template does not say that a leader steps down.
 //! `two_leaders.rs` causes the election, and has the part of the rule that is graded.
 
+use raft_lab::types::NodeId;
+
 use super::result::{CheckError, CheckResult, evidence_lines, inconclusive, with_optional_part};
-use super::single_node::start_as_leader;
+use super::single_node::{NO_REGULAR_HEARTBEATS, start_as_leader};
 use super::three_nodes::{check_no_leader_when_alone, election_evidence, has_regular_heartbeats, start_with_leader};
 use super::trial::Trial;
 use super::two_leaders::{ELECTIONS, Election, cause_election, describe_result, leader_polls};
+use super::votes::STUDENT_NODE;
 use crate::exam::student::history::RecordedCall;
+use crate::exam::student::rules::{EvidenceLine, NO_REMARK};
 use crate::exam::student::world::World;
 
 // Each rule has two lines: a requirement of Raft, and a hint in the form of a question.
@@ -24,8 +28,19 @@ const RULE_LEAD_AGAIN: &str = "A former leader can lead again.
   Which flag, timer or thread is not reset after it votes or steps down?";
 
 pub fn check_step_down(world: &mut World) -> CheckResult {
+    let result = check_one_leader(world);
+    if let Err(CheckError::Fail(_)) = result {
+        return result;
+    }
+
+    // If the heartbeats stop in the first term too, stepping down is not the cause.
+    let Ok(mut trial) = start_as_leader(world) else { return result };
+    if !trial.wait_during_election(has_regular_heartbeats)? {
+        return trial.inconclusive_with_problem(NO_REGULAR_HEARTBEATS);
+    }
+
     // A former leader whose timer stays off can make the first part inconclusive. The second part then names the bug.
-    with_optional_part(check_one_leader(world), || check_leads_again(world))
+    with_optional_part(result, || check_leads_again(&mut trial))
 }
 
 /// Checks that an election while a leader is running ends with exactly one leader, which may be any node.
@@ -80,12 +95,17 @@ fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckRe
 // In the rest, node_1 is a former leader, and the other nodes are stubs. A claim would also match node_1's first
 // election, so the story of a failure ends with a comment.
 
-/// Lets node_1 lead, and then makes it step down. The result is inconclusive if it does not.
-fn start_as_former_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
-    let mut trial = start_as_leader(world)?;
+/// Makes node_1, the leader, step down. Returns the evidence for that: the calls that node_1 has received, and its first
+/// False from `is_leader()`. The result is inconclusive if it does not step down.
+fn depose_leader(trial: &mut Trial) -> Result<Vec<EvidenceLine>, CheckError> {
+    trial.wait_between_heartbeats()?;
+    trial.record_elapsed_time()?;
+    if !trial.has_leader() {
+        return inconclusive("it has stopped leading by itself", "");
+    }
 
-    // node_2 asks for a vote in term 5.
-    trial.execute("vote 1 5 2")?;
+    let vote = trial.request_vote(STUDENT_NODE, 5, NodeId(2))?;
+    trial.record_elapsed_time()?;
 
     // A leader that refuses may still step down at a heartbeat. A stub sends none, so let a real node_2 win briefly.
     if trial.has_leader() {
@@ -94,7 +114,41 @@ fn start_as_former_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
         trial.sleep(3.0)?;
         trial.execute("play 2 votes")?;
     }
-    if trial.has_leader() { inconclusive("it leads", "") } else { Ok(trial) }
+    if trial.has_leader() {
+        return inconclusive("it leads", "");
+    }
+    Ok(step_down_evidence(trial, &vote))
+}
+
+/// Lists the calls to node_1, from the exam's `vote` request until `is_leader()` no longer returns True.
+fn step_down_evidence(trial: &Trial, vote: &RecordedCall) -> Vec<EvidenceLine> {
+    let all_calls = trial.world.history.calls.iter();
+    let received_calls = all_calls.filter(|call| call.to == STUDENT_NODE && call.number >= vote.number);
+
+    let mut calls = Vec::new();
+    let mut poll_line = None;
+    for call in received_calls {
+        if !call.is_leader_poll() {
+            calls.push(call);
+        } else if !call.returned_truthy() {
+            poll_line = Some(call.evidence_line_with_remark("it has stepped down"));
+            break;
+        }
+    }
+
+    let mut evidence = evidence_lines(calls);
+    evidence.extend(poll_line);
+    evidence
+}
+
+/// Adds the `lines` that `evidence` does not have yet.
+fn add_new_lines(evidence: &mut Vec<EvidenceLine>, lines: Vec<EvidenceLine>) {
+    for line in lines {
+        let is_known = evidence.iter().any(|known| known.at == line.at && known.text == line.text);
+        if !is_known {
+            evidence.push(line);
+        }
+    }
 }
 
 /// Checks that a node does not lead while both others are stopped: neither after its start, nor with the votes of an
@@ -102,24 +156,30 @@ fn start_as_former_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
 pub fn check_alone(world: &mut World) -> CheckResult {
     let summary = check_no_leader_when_alone(world)?;
 
-    let Ok(mut trial) = start_as_former_leader(world) else { return Ok(summary) };
+    let Ok(mut trial) = start_as_leader(world) else { return Ok(summary) };
+    let Ok(mut evidence) = depose_leader(&mut trial) else { return Ok(summary) };
+
     trial.execute("crash 2 3")?;
+    let text = "the exam stops node_2 and node_3".to_string();
+    evidence.push(EvidenceLine { at: trial.now(), text, remark: NO_REMARK, page_line: None });
 
     if trial.wait_during_election(|trial| trial.has_leader())? {
+        add_new_lines(&mut evidence, election_evidence(&trial));
         let message = "node_1 steps down, and leads again while both others are stopped";
-        return trial.fail(RULE_COUNT_ANEW, message, election_evidence(&trial), "# node_1 must not lead now.");
+        return trial.fail(RULE_COUNT_ANEW, message, evidence, "# node_1 must not lead now.");
     }
     Ok(summary)
 }
 
-/// Checks that a former leader wins again, and keeps sending heartbeats.
-fn check_leads_again(world: &mut World) -> Result<(), CheckError> {
-    let mut trial = start_as_former_leader(world)?;
+/// Makes the leader step down. Checks that it wins again, and keeps sending heartbeats.
+fn check_leads_again(trial: &mut Trial) -> Result<(), CheckError> {
+    let mut evidence = depose_leader(trial)?;
 
     // Its next timeout may be much longer than its first, so allow twice the longest that the exam tolerates.
     if !trial.wait_until(90.0, |trial| trial.has_leader() && has_regular_heartbeats(trial))? {
+        add_new_lines(&mut evidence, election_evidence(trial));
         let message = "node_1 steps down, and does not lead with regular heartbeats again";
-        return trial.fail(RULE_LEAD_AGAIN, message, election_evidence(&trial), "# Both others vote for node_1.");
+        return trial.fail(RULE_LEAD_AGAIN, message, evidence, "# Both others vote for node_1.");
     }
     Ok(())
 }

@@ -34,7 +34,11 @@ fn claim_holds_after(story: &str, claim: &str, code: &str) -> bool {
 #[ignore = "needs python3"]
 fn votes_of_an_earlier_election_must_not_count() {
     for name in ["keeps_count", "refuses_and_keeps_voters"] {
-        let texts = ["leads again while both others are stopped", "Does each election count its votes anew?"];
+        let texts = [
+            "leads again while both others are stopped",
+            "the exam stops node_2 and node_3",
+            "Does each election count its votes anew?",
+        ];
         let story = assert_note(name, "alone", &texts);
 
         assert!(story.contains("\ncrash 2 3\n"), "{story}");
@@ -49,6 +53,31 @@ fn former_leader_must_be_able_to_lead_again() {
     let texts = ["does not lead with regular heartbeats again", "is not reset", "threads can only be started once"];
     assert_note("thread_started_twice", "step-down", &texts);
     assert_note("one_round_only", "step-down", &["request_vote(6, 1) = True", "node_1  is_leader() = True"]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn note_shows_the_call_at_which_the_leader_has_stepped_down() {
+    let stepped_down = "◀ it has stepped down";
+    let granted_vote = "exam → node_1  request_vote(5, 2) = True";
+    assert_note("keeps_count", "alone", &[granted_vote, stepped_down]);
+    assert_note("timer_stays_off", "step-down", &[granted_vote, stepped_down]);
+    assert_note("refuses_and_keeps_voters", "alone", &["node_2 → node_1  heartbeat('') = True", stepped_down]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn heartbeats_that_stop_in_the_first_term_are_not_blamed_on_stepping_down() {
+    let verdicts = run_exam([&variant("beats_once")], &["step-down"], "");
+    let report = &verdicts.report;
+    assert_eq!(verdicts.verdict("beats_once", "step-down"), "-", "{report}");
+    assert!(report.contains("keeps sending heartbeats") && report.contains("what repeats them?"), "{report}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn leader_is_made_to_step_down_between_two_rounds() {
+    assert_pass(&[variant("round_stops_timer")], "step-down");
 }
 
 #[test]
