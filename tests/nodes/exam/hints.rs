@@ -138,6 +138,26 @@ fn node_that_calls_input_is_not_sent_to_a_terminal() {
     ]);
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn elections_without_a_pause_are_blamed_on_the_timer() {
+    let asks_about_timer = "How long does the election timer really wait?";
+    let never_wins = ("votes >= 2", "votes >= 4");
+    let unchanged = ("", "");
+
+    for (timeout, (old, new), hint) in [
+        ("(0, 0)", unchanged, asks_about_timer),
+        ("(0.006, 0.01)", never_wins, asks_about_timer),
+        // The paper's timeouts are short, but they are a pause.
+        ("(0.15, 0.3)", never_wins, "Which answers does it count"),
+    ] {
+        let code = REFERENCE_NODE.replace("(6, 10)", timeout).replace(old, new);
+        let node = Variant { code, ..reference_node_named("short_timeout") };
+        let report = run_exam([&node], &["typical-run"], "").report;
+        assert!(report.contains(hint), "expected {hint:?} in:\n{report}");
+    }
+}
+
 /// `stages::hint_asks_what_a_caught_exception_skips` has nodes that must get the question about exceptions.
 #[test]
 #[ignore = "needs python3"]

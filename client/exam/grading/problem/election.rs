@@ -3,9 +3,12 @@
 //!
 //! Times are in seconds. *Recent* means at or after `run.since`: the last node start, node stop or injected fault.
 
+use raft_lab::types::NodeId;
+
 use super::description::Problem;
 use super::heartbeats::{RULE_STABLE_LEADER, RULE_WIN_FIRST};
 use super::run::{GRACE_PERIOD, Run};
+use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RUN_START, RecordedCall};
 
 /// Explains why there is no leader, or returns `None` if the calls show no reason. Starts with the furthest stage that
@@ -106,12 +109,45 @@ fn missing_vote_request(run: &Run) -> Option<Problem> {
     Some(Problem::new(rule, text, evidence).with_reason_for_missing_call(run))
 }
 
+/// Detects an election timer that fires at once. Each election then interrupts the previous one, so how far it gets
+/// says nothing about the code for the later steps.
+pub fn find_timer_without_delay(run: &Run) -> Option<Problem> {
+    let problems = Vec::from_iter(ALL_NODES.into_iter().filter_map(|node| elections_without_pause(run, node)));
+
+    // If the other nodes do wait, the winner has probably not stopped its timer. `heartbeats.rs` explains that.
+    if problems.len() == 1 && run.has_recent_leader() {
+        return None;
+    }
+    problems.into_iter().next()
+}
+
+/// With this many elections in one second, a node waits less than even the Raft paper's shortest timeout, 0.15 s.
+const TOO_MANY_ELECTIONS: usize = 10;
+
+fn elections_without_pause(run: &Run, candidate: NodeId) -> Option<Problem> {
+    // Keep one request per election. The requests of one election have the same parameters, unless they are custom.
+    let is_own_request = |call: &&RecordedCall| call.from == Caller::Node(candidate) && !call.is_custom();
+    let mut elections = Vec::from_iter(run.recent_vote_requests().filter(is_own_request));
+    elections.dedup_by_key(|request| &request.request.params);
+
+    let [first, .., last] = elections.last_chunk::<TOO_MANY_ELECTIONS>()?;
+    if last.at - first.at >= 1.0 {
+        return None;
+    }
+
+    let text = format!("{candidate} starts {TOO_MANY_ELECTIONS} elections in less than 1 s");
+    let evidence = [first.evidence_line(), last.evidence_line_with_remark("less than 1 s later")];
+    Some(Problem::new(RULE_WAIT_BEFORE_ELECTION, text, evidence))
+}
+
 // The rules that the report shows to the student. Each has two lines: a requirement of the assignment, and a hint.
 const RULE_START_ELECTION: &str =
     "A node that gets no heartbeat for 6 to 10 s starts an election, and calls request_vote() of the others.
   What starts the election timer, and what happens when it fires? Does an `except` hide an error?";
 const RULE_RETRY_ELECTION: &str = "Without a leader, each node starts a new election after a new random timeout.
   What restarts the timer after a lost election, a failed call or a heartbeat? Does each election call both others?";
+const RULE_WAIT_BEFORE_ELECTION: &str = "A node waits 6 to 10 s before each election, also after a lost one.
+  How long does the election timer really wait? Does it get a delay in seconds, or a point in time?";
 const RULE_GRANT_VOTE: &str = "A node grants its vote to the first candidate of a newer term.
   Does the candidate increase its term? When does request_vote() return True, and does it wait for a lock?";
 pub const RULE_BECOME_LEADER: &str = "A candidate becomes the leader with two of three votes, including its own.

@@ -3,7 +3,7 @@
 //! calls show to be missing or broken:
 //!
 //! 1. `nodes`: The nodes keep running, and their methods return an answer in time.
-//! 2. `election`: A candidate requests votes, gets one, and leads.
+//! 2. `election`: A node waits for its timeout. As a candidate, it requests votes, gets one, and leads.
 //! 3. `heartbeats`: The leader sends heartbeats, they prevent new elections, and it stays the leader.
 //! 4. `replication`: The leader takes a string from the client and sends it, and a follower accepts it.
 //!
@@ -34,6 +34,9 @@ impl Problem {
     pub fn find(world: &World) -> Option<Problem> {
         let run = Run { history: &world.history, since: world.history.last_disruption_at, now: world.now() };
         if let Some(problem) = nodes::find_problem(&run) {
+            return Some(problem);
+        }
+        if let Some(problem) = election::find_timer_without_delay(&run) {
             return Some(problem);
         }
         if !run.has_recent_leader() {
