@@ -5,7 +5,7 @@
 //! each node's log through that node's own lines, and identifies the log by its checksum, as a [`Prefix`].
 //!
 //! A line about a single entry shows no checksum, so that is computed from the previous one. After a gap in a node's
-//! lines, its log is therefore unknown until a line shows a checksum, as START does.
+//! lines, its log is therefore unknown until a START or APPEND line shows a checksum.
 
 use std::collections::BTreeMap;
 
@@ -32,10 +32,10 @@ struct TermHistory {
     commits: BTreeMap<Prefix, SharedEvent>,
 }
 
-/// The commits that stand for all commits so far.
+/// A summary of all commits so far.
 enum Committed {
     Nothing,
-    /// No commits conflict, so the longest includes all others.
+    /// No commits are known to conflict, so the longest stands for all others.
     Longest(Logged<Prefix>),
     /// The first two commits that conflict. No log can have both, so each later leader lacks one of them.
     Conflict(Logged<Prefix>, Logged<Prefix>),
@@ -73,18 +73,20 @@ impl PrefixChecks {
                 new.committed = self.tree.prefix_through(log, snapshot.index);
             }
             EventKind::Append { span, source } => {
+                let parent = parent_of(span, old.stored);
                 if *source == Source::OpensTerm {
-                    self.record_election(line, old.stored);
+                    self.record_election(line, parent);
                 }
-                new.stored = self.extend(old.stored, span);
+                new.stored = self.extend(parent, span);
                 self.record_checksum(line, new.stored);
             }
             EventKind::Truncate { first, .. } => {
                 new.stored = old.stored.and_then(|log| self.tree.prefix_through(log, first.index - 1));
             }
             EventKind::Commit { span } => {
-                new.committed = self.extend(old.committed, span);
-                self.record_commit(line, old.committed, new.committed);
+                let parent = parent_of(span, old.committed);
+                new.committed = self.extend(parent, span);
+                self.record_commit(line, parent, new.committed);
             }
             EventKind::Installed { last, sum: checksum, .. } => {
                 let snapshot = Prefix { last: *last, checksum: *checksum };
@@ -100,7 +102,7 @@ impl PrefixChecks {
 
     /// Returns the prefix that consists of `parent` and `span`, if its checksum is known.
     fn extend(&mut self, parent: Option<Prefix>, span: &Span) -> Option<Prefix> {
-        let Some(parent) = parent.filter(|parent| parent.last.index + 1 == span.first.index) else {
+        let Some(parent) = parent else {
             return Some(Prefix { last: span.last, checksum: span.sum? });
         };
 
@@ -142,6 +144,11 @@ impl PrefixChecks {
         }
         commits.entry(new).or_insert_with(|| line.clone());
     }
+}
+
+/// Returns `log` if `span` directly follows it. Otherwise a line is missing or wrong, and `log` is out of date.
+fn parent_of(span: &Span, log: Option<Prefix>) -> Option<Prefix> {
+    log.filter(|log| log.last.index + 1 == span.first.index)
 }
 
 // Comparing the logs.
