@@ -138,6 +138,23 @@ fn node_that_calls_input_is_not_sent_to_a_terminal() {
     ]);
 }
 
+/// The first candidate repeats its lost election at once. The others refuse, and restart their timers.
+#[test]
+#[ignore = "needs python3"]
+fn single_node_without_a_pause_does_not_hide_why_it_loses() {
+    let change =
+        "-             granted = term == self.term and self.voted.setdefault(term, candidate_id) == candidate_id
+-             if granted:
+-                 self.wait()
++             granted = False
++             self.wait()";
+    let node = variant_with_change("never_grants", change);
+    let node = Variant { code: node.code.replace("self.next_beat = 0", "self.next_beat = self.deadline = 0"), ..node };
+
+    let report = run_exam([&node], &["typical-run"], "").report;
+    assert!(report.contains("first problem: no vote request gets True"), "{report}");
+}
+
 #[test]
 #[ignore = "needs python3"]
 fn elections_without_a_pause_are_blamed_on_the_timer() {

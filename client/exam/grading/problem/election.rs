@@ -109,13 +109,13 @@ fn missing_vote_request(run: &Run) -> Option<Problem> {
     Some(Problem::new(rule, text, evidence).with_reason_for_missing_call(run))
 }
 
-/// Detects an election timer that fires at once. Each election then interrupts the previous one, so how far it gets
+/// Detects an election timer that fires at once. The nodes then interrupt each other's elections, so how far these get
 /// says nothing about the code for the later steps.
 pub fn find_timer_without_delay(run: &Run) -> Option<Problem> {
     let problems = Vec::from_iter(ALL_NODES.into_iter().filter_map(|node| elections_without_pause(run, node)));
 
-    // If the other nodes do wait, the winner has probably not stopped its timer. `heartbeats.rs` explains that.
-    if problems.len() == 1 && run.has_recent_leader() {
+    // A single such node interrupts nobody, so its elections do show what goes wrong in the later steps.
+    if problems.len() < 2 {
         return None;
     }
     problems.into_iter().next()
