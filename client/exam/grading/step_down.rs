@@ -4,9 +4,10 @@
 //! These checks are not graded, because the assignment's code template does not say that a leader steps down.
 //! `two_leaders.rs` causes the election, and has the part of the rule that is graded.
 
+use raft_lab::http::xml_rpc::MethodResponse;
 use raft_lab::types::NodeId;
 
-use super::result::{CheckError, CheckResult, evidence_lines, inconclusive, with_optional_part};
+use super::result::{CheckError, CheckResult, evidence_lines, with_optional_part};
 use super::single_node::{NO_REGULAR_HEARTBEATS, start_as_leader};
 use super::three_nodes::{check_no_leader_when_alone, election_evidence, has_regular_heartbeats, start_with_leader};
 use super::trial::Trial;
@@ -39,8 +40,10 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
         return trial.inconclusive_with_problem(NO_REGULAR_HEARTBEATS);
     }
 
+    let Some(evidence) = depose_leader(&mut trial)? else { return result };
+
     // A former leader whose timer stays off can make the first part inconclusive. The second part then names the bug.
-    with_optional_part(result, || check_leads_again(&mut trial))
+    with_optional_part(result, || check_leads_again(&mut trial, evidence))
 }
 
 /// Checks that an election while a leader is running ends with exactly one leader, which may be any node.
@@ -96,12 +99,12 @@ fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckRe
 // election, so the story of a failure ends with a comment.
 
 /// Makes node_1, the leader, step down. Returns the evidence for that: the calls that node_1 has received, and its first
-/// False from `is_leader()`. The result is inconclusive if it does not step down.
-fn depose_leader(trial: &mut Trial) -> Result<Vec<EvidenceLine>, CheckError> {
+/// False from `is_leader()`. Returns `None` if it keeps leading, or has stopped leading by itself.
+fn depose_leader(trial: &mut Trial) -> Result<Option<Vec<EvidenceLine>>, CheckError> {
     trial.wait_between_heartbeats()?;
     trial.record_elapsed_time()?;
     if !trial.has_leader() {
-        return inconclusive("it has stopped leading by itself", "");
+        return Ok(None);
     }
 
     let vote = trial.request_vote(STUDENT_NODE, 5, NodeId(2))?;
@@ -115,12 +118,17 @@ fn depose_leader(trial: &mut Trial) -> Result<Vec<EvidenceLine>, CheckError> {
         trial.execute("play 2 votes")?;
     }
     if trial.has_leader() {
-        return inconclusive("it leads", "");
+        return Ok(None);
     }
-    Ok(step_down_evidence(trial, &vote))
+
+    // A node that hangs, exits or raises an exception does not count as a leader either, but it has not stepped down.
+    if trial.latest_leader_poll(STUDENT_NODE).is_none() {
+        return trial.inconclusive_with_problem("node_1 leads, gets a vote request, and no longer answers is_leader()");
+    }
+    Ok(Some(step_down_evidence(trial, &vote)))
 }
 
-/// Lists the calls to node_1, from the exam's `vote` request until `is_leader()` no longer returns True.
+/// Lists the calls to node_1, from the exam's `vote` request until `is_leader()` returns False.
 fn step_down_evidence(trial: &Trial, vote: &RecordedCall) -> Vec<EvidenceLine> {
     let all_calls = trial.world.history.calls.iter();
     let received_calls = all_calls.filter(|call| call.to == STUDENT_NODE && call.number >= vote.number);
@@ -130,7 +138,7 @@ fn step_down_evidence(trial: &Trial, vote: &RecordedCall) -> Vec<EvidenceLine> {
     for call in received_calls {
         if !call.is_leader_poll() {
             calls.push(call);
-        } else if !call.returned_truthy() {
+        } else if matches!(&call.response, Some(MethodResponse::Value(value)) if !value.is_true()) {
             poll_line = Some(call.evidence_line_with_remark("it has stepped down"));
             break;
         }
@@ -157,7 +165,7 @@ pub fn check_alone(world: &mut World) -> CheckResult {
     let summary = check_no_leader_when_alone(world)?;
 
     let Ok(mut trial) = start_as_leader(world) else { return Ok(summary) };
-    let Ok(mut evidence) = depose_leader(&mut trial) else { return Ok(summary) };
+    let Ok(Some(mut evidence)) = depose_leader(&mut trial) else { return Ok(summary) };
 
     trial.execute("crash 2 3")?;
     let text = "the exam stops node_2 and node_3".to_string();
@@ -171,10 +179,8 @@ pub fn check_alone(world: &mut World) -> CheckResult {
     Ok(summary)
 }
 
-/// Makes the leader step down. Checks that it wins again, and keeps sending heartbeats.
-fn check_leads_again(trial: &mut Trial) -> Result<(), CheckError> {
-    let mut evidence = depose_leader(trial)?;
-
+/// Checks that a former leader wins again, and keeps sending heartbeats. `evidence` shows how it has stepped down.
+fn check_leads_again(trial: &mut Trial, mut evidence: Vec<EvidenceLine>) -> Result<(), CheckError> {
     // Its next timeout may be much longer than its first, so allow twice the longest that the exam tolerates.
     if !trial.wait_until(90.0, |trial| trial.has_leader() && has_regular_heartbeats(trial))? {
         add_new_lines(&mut evidence, election_evidence(trial));

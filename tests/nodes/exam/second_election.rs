@@ -4,7 +4,7 @@
 use std::fs;
 
 use super::virtual_time::run_with_story;
-use super::{REFERENCE_NODE, assert_pass, client_command, decode_story_link, run_exam, variant};
+use super::{REFERENCE_NODE, assert_pass, client_command, decode_story_link, run_exam, variant, variant_with_change};
 use crate::common::TempDir;
 
 /// Asserts that the node gets the note with `texts`. Returns the story of the note's link.
@@ -72,6 +72,16 @@ fn heartbeats_that_stop_in_the_first_term_are_not_blamed_on_stepping_down() {
     let report = &verdicts.report;
     assert_eq!(verdicts.verdict("beats_once", "step-down"), "-", "{report}");
     assert!(report.contains("keeps sending heartbeats") && report.contains("what repeats them?"), "{report}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn exception_in_is_leader_does_not_count_as_stepping_down() {
+    let change = "      def is_leader(self):\n+         if self.voted.get(5) == 2: raise KeyError";
+    let verdicts = run_exam([&variant_with_change("raises", change)], &["step-down"], "");
+    let report = &verdicts.report;
+    assert_eq!(verdicts.verdict("raises", "step-down"), "-", "{report}");
+    assert!(report.contains("no longer answers is_leader()") && report.contains("raises KeyError"), "{report}");
 }
 
 #[test]
