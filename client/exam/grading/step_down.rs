@@ -98,8 +98,8 @@ fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckRe
 // In the rest, node_1 is a former leader, and the other nodes are stubs. A claim would also match node_1's first
 // election, so the story of a failure ends with a comment.
 
-/// Makes node_1, the leader, step down. Returns the evidence for that: the calls that node_1 has received, and its first
-/// False from `is_leader()`. Returns `None` if it keeps leading, or has stopped leading by itself.
+/// Makes node_1, the leader, step down. Returns the evidence for that: the calls that node_1 has received, and its
+/// first False from `is_leader()`. Returns `None` if it keeps leading, or has stopped leading by itself.
 fn depose_leader(trial: &mut Trial) -> Result<Option<Vec<EvidenceLine>>, CheckError> {
     trial.wait_between_heartbeats()?;
     trial.record_elapsed_time()?;

@@ -62,7 +62,8 @@ impl PrefixTree {
         self.ancestors.insert(prefix, ancestors);
     }
 
-    /// Returns the part of `log` through `index`. Returns `None` if `log` is shorter, or if no line has shown that part.
+    /// Returns the part of `log` through `index`. Returns `None` if `log` is shorter, or if no line has shown that
+    /// part.
     pub fn prefix_through(&self, log: Prefix, index: Index) -> Option<Prefix> {
         let prefix = self.path_towards(log, index).last()?;
         if prefix.last.index == index { Some(prefix) } else { None }

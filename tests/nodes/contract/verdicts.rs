@@ -1,5 +1,5 @@
-//! Backward-compatibility tests for verdicts. Students hand in links to their solutions, and teachers store stories with
-//! claims. A verdict that was right in one release must be the same in all later ones.
+//! Backward-compatibility tests for verdicts. Students hand in links to their solutions, and teachers store stories
+//! with claims. A verdict that was right in one release must be the same in all later ones.
 
 use super::programs::{client_command, expect_exit};
 
