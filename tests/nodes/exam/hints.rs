@@ -162,13 +162,16 @@ fn elections_without_a_pause_are_blamed_on_the_timer() {
     let never_wins = ("votes >= 2", "votes >= 4");
     let unchanged = ("", "");
 
+    // The node starts at most one election per pass of its loop. A slower loop saves the test thousands of calls.
+    let slow_loop = REFERENCE_NODE.replace("time.sleep(0.02)", "time.sleep(0.06)");
+
     for (timeout, (old, new), hint) in [
         ("(0, 0)", unchanged, asks_about_timer),
         ("(0.006, 0.01)", never_wins, asks_about_timer),
         // The paper's timeouts are short, but they are a pause.
         ("(0.15, 0.3)", never_wins, "Which answers does it count"),
     ] {
-        let code = REFERENCE_NODE.replace("(6, 10)", timeout).replace(old, new);
+        let code = slow_loop.replace("(6, 10)", timeout).replace(old, new);
         let node = Variant { code, ..reference_node_named("short_timeout") };
         let report = run_exam([&node], &["typical-run"], "").report;
         assert!(report.contains(hint), "expected {hint:?} in:\n{report}");
