@@ -36,6 +36,8 @@ pub use list::one_of;
 pub use lock::unpoisoned;
 pub use nearest::nearest;
 pub use numbers::{MAX_NUMBER, hex, number, push_hex, push_number};
+#[cfg(feature = "client")]
+pub(crate) use quote::differs_from_legacy_quoting;
 pub use quote::{
     Strings, cut, escape_controls, is_hidden, is_plainly_quoted, plain, push_plain, push_quoted, push_quoted_plainly,
     quote, quoted_len, shorten, unplain, unquote,

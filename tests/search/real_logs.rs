@@ -90,7 +90,8 @@ fn random_commands(random: &mut Random) -> String {
     match random.below(10) {
         0 | 1 => format!("timer {node}\n"),
         2 => format!("crash {node}\nrestart {node}\n"),
-        3 | 4 => format!("append {node} \"é{}\"\n", random.below(100)),
+        3 => format!("append {node} \"é{}\"\n", random.below(100)),
+        4 => format!("put {node} \"k\" \"\\u{{202e}}{}\"\n", random.below(100)),
         5 | 6 => format!("deliver {node}->{peer}.{}\n", 1 + random.below(3)),
         // A commit needs several round trips.
         _ => format!("deliver {node}->{peer}.1\ndeliver {peer}->{node}.1\n").repeat(4),

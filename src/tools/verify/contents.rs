@@ -17,6 +17,7 @@ use super::evidence::{Logged, SharedEvent, contradiction};
 use super::property::{Property, Violation};
 use super::terms::Terms;
 use crate::event::{EntryText, Event, EventKind, Span};
+use crate::text::differs_from_legacy_quoting;
 use crate::types::EntryId;
 use crate::types::sum::{Content, chain};
 
@@ -102,8 +103,8 @@ pub fn checksum_after(prev_checksum: u32, span: &Span) -> Option<u32> {
         EntryText::Noop => Content::Noop,
         EntryText::Text(text) => Content::Text(text),
         // `Words` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
-        // The first release escaped fewer characters, so with a Unicode escape the checksum depends on the release.
-        EntryText::Words(command) if command.contains("\\u{") => return None,
+        // The first release did not escape some characters, so with one of them the checksum depends on the release.
+        EntryText::Words(command) if differs_from_legacy_quoting(command) => return None,
         EntryText::Words(command) => Content::Words(command),
         // The line shows only a part of the text.
         EntryText::Long { .. } | EntryText::LongWrite { .. } => return None,
