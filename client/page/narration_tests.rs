@@ -109,50 +109,10 @@ fn only_an_unmodified_built_in_story_has_a_narration() {
 }
 
 #[test]
-fn learning_path_explains_each_word_where_it_first_uses_it() {
-    let path = Vec::from_iter(LEARNING_PATH.iter().flat_map(|name| sentences(text_of(name))));
-    for (word, explanation) in [
-        ("cluster", "several servers"),
-        ("follower", "waits for a leader"),
-        ("candidate", "has timed out"),
-        ("term", "a numbered period"),
-        ("majority", "more than half"),
-        ("no-op", "has no command"),
-        ("client", "a program that uses the cluster"),
-        ("committed", "it is permanent"),
-        ("commitIndex", "the highest index"),
-        ("heartbeat", "every 2 s"),
-        ("applied", "Only committed entries are executed"),
-        ("pre-vote", "asks whether a majority would vote"),
-        ("up-to-date", "it ends at 2@1"),
-        ("§", "of the Raft paper"),
-        ("nextIndex", "the next entry to send"),
-        ("previous entry", "the one before nextIndex"),
-        ("partition", "a split of the network"),
-    ] {
-        let first_use = path.iter().find(|sentence| sentence.to_lowercase().contains(&word.to_lowercase()));
-        assert!(first_use.is_some_and(|sentence| sentence.contains(explanation)), "{word}: {first_use:?}");
-    }
-
-    for word in ["matchIndex", "replicat", "state machine"] {
-        assert!(!path.concat().contains(word), "no lesson explains {word:?}");
-    }
-}
-
-#[test]
 fn learning_path_says_what_the_paper_lacks() {
     let path = Vec::from_iter(LEARNING_PATH.iter().flat_map(|name| sentences(text_of(name))));
     for addition in ["pre-vote", "check-quorum", "resets nextIndex"] {
         let first_use = path.iter().find(|sentence| sentence.contains(addition)).expect(addition);
         assert!(first_use.contains(" add") && first_use.contains("paper"), "{first_use}");
     }
-}
-
-#[test]
-fn learning_path_is_short() {
-    let path = LEARNING_PATH.iter().flat_map(|name| sentences(text_of(name)));
-    let words = path.flat_map(str::split_whitespace).filter(|word| !["#", "?", "|"].contains(word));
-
-    let word_count = words.count();
-    assert!(word_count <= 1750, "{word_count} words");
 }

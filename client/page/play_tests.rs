@@ -85,10 +85,10 @@ fn built_in_stories_have_expected_verdict() {
     for NamedStory { name, text } in PAGE_STORIES {
         let run = play::story(text);
         assert_eq!(run.wrong, None, "{name}");
-        assert!(
-            *name == "start" || text.starts_with("# ") && story_title(text).len() < 20,
-            "{name} must begin with a short title"
-        );
+        let title_line = text.lines().next().unwrap_or_default();
+        let has_title = title_line.starts_with("# ") && title_line.contains(": ");
+        assert!(*name == "start" || has_title, "{name} must begin with `# Title: description`");
+
         let expected = BUGGY_STORIES
             .iter()
             .find(|(story_name, ..)| story_name == name)

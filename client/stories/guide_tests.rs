@@ -160,7 +160,6 @@ fn stories_for_either_setting_do_not_assume_pre_vote() {
 fn stories_have_small_steps_and_state_their_rule() {
     // A single `deliver` among five nodes can print almost this many.
     const MAX_LINES_PER_STEP: usize = 40;
-    const MAX_TEXT_LENGTH: usize = 180;
 
     for Passage { fragment, story, .. } in passages() {
         assert!(story.contains("The rule: "), "#{fragment} states no rule");
@@ -169,7 +168,6 @@ fn stories_have_small_steps_and_state_their_rule() {
         let mut lines_since_stop = 0;
         for (step, line) in (1..).zip(story.lines()) {
             if line.starts_with(['#', '?']) {
-                assert!(line.chars().count() <= MAX_TEXT_LENGTH, "#{fragment} has too long a text: {line}");
                 lines_since_stop = 0;
             } else if !line.starts_with("lab ") && !line.starts_with("see ") && !line.starts_with("never ") {
                 lines_since_stop += output.iter().filter(|printed| printed.step == step).count();

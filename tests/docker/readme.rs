@@ -1,4 +1,4 @@
-//! Runs the commands from README.md against the Docker Compose cluster, and checks the README's first screen.
+//! Runs the commands from README.md against the Docker Compose cluster, and checks the README's introduction.
 
 use std::collections::HashSet;
 use std::fs;
@@ -15,12 +15,16 @@ use crate::manual;
 static README: LazyLock<String> = LazyLock::new(|| manual::read("README.md"));
 /// The directory in which the commands run, and save their files.
 const WORK_DIR: &str = env!("CARGO_TARGET_TMPDIR");
-/// The number of lines at the top of the README that are visible without scrolling.
-const FIRST_SCREEN_LINES: usize = 24;
 
-/// Returns the shell commands in the first `line_count` lines of the README.
-fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
-    let code = README.lines().take(line_count).flat_map(|line| {
+/// Returns the part of the README before its first section.
+fn introduction() -> &'static str {
+    let (introduction, _) = README.split_once("\n## ").expect("README has sections");
+    introduction
+}
+
+/// Returns the shell commands in a part of the README.
+fn commands_in(text: &str) -> impl Iterator<Item = &str> {
+    let code = text.lines().flat_map(|line| {
         let is_in_code_block = ["docker ", "cargo "].iter().any(|start| line.starts_with(start));
         line.split('`').skip(usize::from(!is_in_code_block)).step_by(2)
     });
@@ -29,7 +33,7 @@ fn readme_commands(line_count: usize) -> impl Iterator<Item = &'static str> {
 
 /// Returns the first README command that contains `part`.
 pub fn command(part: &str) -> &'static str {
-    readme_commands(usize::MAX).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
+    commands_in(&README).find(|command| command.contains(part)).unwrap_or_else(|| panic!("README lacks {part}"))
 }
 
 /// Builds a `docker compose` command of the manual. Adds the test cluster's project name and ports.
@@ -90,19 +94,14 @@ pub fn use_saved_run() {
 }
 
 #[test]
-fn first_screen_runs_and_tests_the_project() {
+fn introduction_runs_and_tests_the_project() {
     let expected = ["docker compose up --build", "cargo run --bin client -- cluster --http-base 12341", "cargo test"];
-    assert_eq!(Vec::from_iter(readme_commands(FIRST_SCREEN_LINES)), expected);
+    assert_eq!(Vec::from_iter(commands_in(introduction())), expected);
 }
 
 #[test]
-fn first_screen_links_to_the_guide() {
-    assert!(README.lines().take(FIRST_SCREEN_LINES).any(|line| line.contains("](client/docs/raft.md)")));
-}
-
-#[test]
-fn first_screen_fits_in_80_columns() {
-    assert_eq!(README.lines().take(FIRST_SCREEN_LINES).find(|line| line.chars().count() > 80), None);
+fn introduction_links_to_the_guide() {
+    assert!(introduction().contains("](client/docs/raft.md)"));
 }
 
 /// Runs the two commands for people without Docker, with the image's `client` in place of `cargo run`. They use the

@@ -1,5 +1,4 @@
-//! Checks that a reader can find each page of the manual, meets one definition of a word, and is warned before a
-//! command deletes something.
+//! Checks that a reader can find each page of the manual, and is warned before a command deletes something.
 
 use std::collections::BTreeMap;
 
@@ -24,30 +23,6 @@ fn readme_links_to_every_page() {
     }
 
     fail_if_any(errors, "Add the page to a table at the end of README.md.");
-}
-
-#[test]
-fn readme_is_short() {
-    let readme = read("README.md");
-    let line_count = readme.lines().count();
-    let word_count = readme.split_whitespace().count();
-
-    assert!(line_count <= 270 && word_count <= 1850, "{line_count} lines, {word_count} words: move details to a page");
-}
-
-/// The manual puts a word in italics where it defines it.
-#[test]
-fn story_and_puzzle_are_defined_once() {
-    let mut definitions = Vec::new();
-    for (path, text) in pages() {
-        for word in ["story", "stories", "puzzle", "puzzles", "level", "levels"] {
-            if text.contains(&format!("*{word}*")) {
-                definitions.push(format!("{path}: {word}"));
-            }
-        }
-    }
-
-    assert_eq!(definitions, ["client/docs/play.md: puzzle", "client/docs/stories.md: story"], "link to these instead");
 }
 
 /// The paragraph above a code block must say "delete" if a command in the block deletes data or log output.

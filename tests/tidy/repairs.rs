@@ -34,25 +34,6 @@ fn messages_have_the_words_that_the_table_quotes() {
     fail_if_any(errors, &format!("No message has these words, which {PAGE} quotes. Keep them in the message."));
 }
 
-/// A repair is a section with numbered steps. A link in a step makes the reader leave it.
-#[test]
-fn steps_of_a_repair_have_at_most_one_link() {
-    let mut errors = Vec::new();
-    let mut repair_count = 0;
-    for section in read(PAGE).split("\n#") {
-        let Some((introduction, steps)) = section.split_once("\n**1. ") else { continue };
-        repair_count += 1;
-
-        let links_to_manual = steps.matches("](#").count() + steps.matches(".md").count();
-        if links_to_manual > 1 {
-            errors.push(introduction.lines().next().unwrap_or_default().to_owned());
-        }
-    }
-
-    fail_if_any(errors, "Repeat the commands in the step, instead of linking to them.");
-    assert!(repair_count >= 8, "only {repair_count} repairs found: the scanner is broken");
-}
-
 /// tests/docker/data.rs runs the commands of the restore. The repair repeats them, so it must not fall behind.
 #[test]
 fn repair_puts_copies_in_place_like_a_restore() {

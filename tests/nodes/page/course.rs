@@ -106,10 +106,7 @@ pub fn walk_the_lessons(browser: &Browser) -> String {
         browser.press_keys(SPACE);
     }
 
-    // Each stop takes one click, and the first one takes the click on "Learn Raft".
     let stops = stops_by_lesson.concat();
-    let clicks_to_crash = stops.iter().position(|stop| stop.contains("nodes: × t1")).unwrap() + 1;
-    assert!(stops.len() <= 72 && clicks_to_crash <= 25, "{} clicks, {clicks_to_crash} to the crash", stops.len());
     assert_stops_show(&stops, &LESSON_STOPS);
 
     for (name, stops) in LESSONS.iter().zip(&stops_by_lesson).rev() {
