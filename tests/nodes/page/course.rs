@@ -143,9 +143,10 @@ pub fn follow_the_other_stories(browser: &Browser) {
     assert_stops_show(&stops, &OTHER_STOPS);
 }
 
-pub fn assert_lessons_fit_a_phone(browser: &Browser) {
+/// Checks each stop of the guide's stories, which include the lessons. If a text does not fit, split it into two stops.
+pub fn assert_stories_fit_a_phone(browser: &Browser) {
     browser.set_viewport(390, 844);
-    for name in LESSONS {
+    for name in linked_stories(&manual::read("client/docs/raft.md")) {
         open_lesson(browser, name);
         assert_eq!(browser.run_script(include_str!("phone.js")), "", "{name}");
     }
@@ -156,7 +157,7 @@ pub fn assert_lessons_fit_a_phone(browser: &Browser) {
 fn phone_shows_the_sentence_the_button_and_the_logs_together() {
     let browser = Browser::start();
     let _client = open_story(&browser, "#start");
-    assert_lessons_fit_a_phone(&browser);
+    assert_stories_fit_a_phone(&browser);
     assert_no_page_errors(&browser);
 }
 

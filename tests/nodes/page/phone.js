@@ -1,5 +1,8 @@
-// Steps through the open lesson with a wrong answer to each question. Returns the first stop at which the sentence, a
-// button or a log is not fully on the screen, also after a click on an entry. Returns '' if there is none.
+// Steps through the open story with a wrong answer to each question. Returns the first stop at which the sentence, a
+// button or a log is not fully on the screen. Returns '' if there is none.
+//
+// A lesson must also fit after a click on an entry, which adds an explanation. Other stories may then need scrolling,
+// because they can have five logs, or a report of a violation.
 const { story, step } = window.Page.run;
 
 const nextFrame = () => new Promise((done) => { requestAnimationFrame(done); });
@@ -17,14 +20,15 @@ function findCutOff() {
 
   const words = document.querySelector('#story .middle');
   if (words.scrollHeight > words.clientHeight) return 'the sentence scrolls';
-  return shown('#logs .badge').length === 3 ? '' : 'a log is missing';
+  return shown('#logs .badge').length === window.Page.run.state().nodes.length ? '' : 'a log is missing';
 }
 
 async function checkStop() {
   await nextFrame();
   const problem = findCutOff();
   const [cell] = shown('#logs .cell');
-  if (problem || !cell) return problem;
+  const isLesson = shown('#story .progress').length > 0;
+  if (problem || !cell || !isLesson) return problem;
 
   cell.click();
   await nextFrame();

@@ -108,7 +108,7 @@ fn single_file_page_works_offline_and_matches_client() {
     super::animation::assert_messages_fly_when_delivered(&browser);
     super::place::assert_keys_and_clicks_keep_the_place(&browser);
     super::place::assert_reload_and_back_keep_the_place(&browser);
-    super::course::assert_lessons_fit_a_phone(&browser);
+    super::course::assert_stories_fit_a_phone(&browser);
     browser.set_viewport(1366, 625);
 
     // Solve a puzzle. The page must remember the result, even though it was opened from a `file://` URL.
