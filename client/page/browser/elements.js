@@ -130,5 +130,17 @@
     return () => timer !== 0;
   }
 
-  Object.assign(Page, { aims, button, field, fixed, form, heading, make, plain, say, shape });
+  /**
+   * Calls `act` when a key is pressed, unless Ctrl, Alt or Meta is held: the browser and the system use those shortcuts.
+   * @param {EventTarget} target
+   * @param {(event: KeyboardEvent) => void} act
+   * @param {AddEventListenerOptions} [options]
+   */
+  function onPlainKey(target, act, options) {
+    target.addEventListener('keydown', (/** @type {KeyboardEvent} */ event) => {
+      if (!event.ctrlKey && !event.altKey && !event.metaKey) act(event);
+    }, options);
+  }
+
+  Object.assign(Page, { aims, button, field, fixed, form, heading, make, onPlainKey, plain, say, shape });
 })();

@@ -2,7 +2,7 @@
 // to one that it caused. Only the rows in sight are in the document; on paper all rows are, with the words of the log.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { aims, arrowPath, clock, fold, heading, laneOf, lasted, make, meaning, phrases, plain, shape, termColor } = Page;
+  const { aims, arrowPath, clock, fold, heading, laneOf, lasted, make, meaning, onPlainKey, phrases, plain, shape, termColor } = Page;
   const ROW = 24;
   const SPARE = 12;
   // The most rows on paper.
@@ -64,7 +64,7 @@
         else this.choose(this.tape.lines[isLine(found) ? found.a : found.b]);
       });
       // Enter does the same as a click, on the line that the arrow keys have reached.
-      document.addEventListener('keydown', ({ key, target }) => {
+      onPlainKey(document, ({ key, target }) => {
         if (key === 'Enter' && (target === box || target === document.body) && this.view?.focus) this.choose(this.view.focus);
       });
     }

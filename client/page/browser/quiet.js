@@ -8,7 +8,7 @@
 // - `quiet`: the page explains a node, an entry or a line only when the reader has chosen it.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { button, make, say } = Page;
+  const { button, make, onPlainKey, say } = Page;
 
   const WARNING = 'A move replaces the rest of the story. The browser\'s Back button restores it.';
 
@@ -36,7 +36,7 @@
       addEventListener('hashchange', () => { this.wantsControls = false; });
 
       addEventListener('pointerdown', () => { this.hasClicked = true; });
-      addEventListener('keydown', (event) => this.onKey(event, goOn), { capture: true });
+      onPlainKey(window, (/** @type {KeyboardEvent} */ event) => this.onKey(event, goOn), { capture: true });
     }
 
     /**

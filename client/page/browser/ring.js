@@ -1,7 +1,7 @@
 // The ring: the nodes, and the links between them, at the moment that is shown.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { fold, lasted, make, meaning, plain, shape, termColor } = Page;
+  const { fold, lasted, make, meaning, onPlainKey, plain, shape, termColor } = Page;
   const [WIDTH, HEIGHT, R] = [300, 248, 25];
   const calm = matchMedia('(prefers-reduced-motion: reduce)');
   // How long a clicked message flies, in milliseconds.
@@ -19,7 +19,7 @@
   function pressed(shown, act) {
     shown.addEventListener('mousedown', (event) => event.preventDefault());
     shown.addEventListener('click', () => act(false));
-    shown.addEventListener('keydown', (event) => {
+    onPlainKey(shown, (event) => {
       if (!['Enter', ' ', 'Delete'].includes(event.key)) return;
       event.preventDefault();
       event.stopPropagation();

@@ -1,6 +1,7 @@
 // The tabs Requests (`do`), Faults (`break`), Play and Save (`keep`). Each has a pane, and one pane is open.
 (() => {
   const { Page } = /** @type {any} */ (window);
+  const { onPlainKey } = Page;
   const NAMES = ['do', 'break', 'play', 'keep'];
   const tab = (/** @type {string} */ name) => /** @type {HTMLElement} */ (document.getElementById(`tab-${name}`));
   const pane = (/** @type {string} */ name) => /** @type {HTMLElement} */ (document.getElementById(`pane-${name}`));
@@ -26,7 +27,7 @@
 
   for (const name of NAMES) {
     tab(name).addEventListener('click', () => choose(name));
-    tab(name).addEventListener('keydown', (event) => {
+    onPlainKey(tab(name), (event) => {
       const by = ['ArrowLeft', '', 'ArrowRight'].indexOf(event.key) - 1;
       if (by < -1 || !by) return;
       event.preventDefault();

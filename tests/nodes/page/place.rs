@@ -152,6 +152,23 @@ pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
     assert!(browser.eval(STORY_TEXT).contains("Lesson 2 of 6"));
 }
 
+/// With Ctrl, Alt or Meta, a key is a shortcut of the browser or the system. Alt+Left, for example, goes back.
+fn assert_shortcuts_are_ignored(browser: &Browser) {
+    open_lesson(browser, "dead-leader");
+    go_to_stop(browser, STOPS[0]);
+    browser.click_with_mouse("#story .said");
+
+    for (target, key) in [("body", " "), ("body", "ArrowRight"), ("#ring .node", "Enter"), ("#tab-play", "ArrowLeft")] {
+        for modifier in ["ctrlKey", "altKey", "metaKey"] {
+            let options = format!("{{ key: '{key}', {modifier}: true, bubbles: true, cancelable: true }}");
+            let press =
+                format!("document.querySelector('{target}').dispatchEvent(new KeyboardEvent('keydown', {options}))");
+            assert_eq!(browser.eval(&press), "true", "the page has taken {key:?} with {modifier} on {target}");
+        }
+    }
+    assert_space_goes_on(browser);
+}
+
 #[test]
 #[ignore = "needs chromedriver"]
 fn student_keeps_the_place_in_a_lesson() {
@@ -159,6 +176,7 @@ fn student_keeps_the_place_in_a_lesson() {
     browser.keep_focused();
     let _client = open_story(&browser, "#start");
     assert_keys_and_clicks_keep_the_place(&browser);
+    assert_shortcuts_are_ignored(&browser);
     assert_reload_and_back_keep_the_place(&browser);
     assert_no_page_errors(&browser);
 }
