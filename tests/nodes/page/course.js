@@ -22,7 +22,8 @@ function findProblem() {
 
   const footerTop = shown('footer')[0].getBoundingClientRect().top;
   const isCutOff = (element) => element.getBoundingClientRect().bottom > footerTop + 1;
-  if (shown('#traffic li, #logs tr, #onward li').some(isCutOff)) return 'a row is cut off';
+  if (shown('#traffic li, #logs tr, #onward li, #onward p').some(isCutOff)) return 'a row is cut off';
+  if (shown('#onward li > :not(a)').length > 0) return 'a card is not a link';
 
   const coversNode = (client) => shown('#ring :is(.disc, .name, .note)').some((part) => overlap(client, part));
   if (shown('.client').some(coversNode)) return 'a client covers a node';

@@ -8,7 +8,7 @@ use crate::common::manual;
 const LESSONS: [&str; 6] = ["basics", "dead-leader", "split-vote", "denied-vote", "log-repair", "stale-leader"];
 
 /// A part of a stop's text, and what the picture must show at that stop, as course.js describes it.
-const LESSON_STOPS: [(&str, &str); 14] = [
+const LESSON_STOPS: [(&str, &str); 13] = [
     ("Only now does the client", "columns: voted For commit Index; bars: ;"),
     ("Only now does the client", "clients: client of node_1 append \"SET 5\" answer: ok 2@1;"),
     ("Every request was denied", "Lesson 3 of 6;"),
@@ -25,7 +25,6 @@ const LESSON_STOPS: [(&str, &str); 14] = [
     ("The read waits", "entries [] leaderCommit 1 lost;"),
     ("The read waits", "client of node_1 read waiting…;"),
     ("The read has failed", "client of node_1 read error when node_1 stepped down: no leader;"),
-    ("a leader answers a read only if", "The guide More stories Puzzles "),
 ];
 
 const OTHER_STOPS: [(&str, &str); 6] = [
@@ -168,7 +167,7 @@ fn live_page_leads_through_the_lessons_and_the_guide_on_a_quiet_screen() {
     tab_to(&browser, "Learn Raft");
     browser.press_keys(ENTER);
     let last_stop = walk_the_lessons(&browser);
-    assert!(last_stop.ends_with("Your real cluster"), "{last_stop}");
+    assert!(last_stop.ends_with("More stories Puzzles Your real cluster How Raft works"), "{last_stop}");
 
     follow_the_other_stories(&browser);
     assert_no_page_errors(&browser);

@@ -101,7 +101,7 @@ fn single_file_page_works_offline_and_matches_client() {
 
     browser.run_script("location.hash = '#basics'");
     let last_stop = super::course::walk_the_lessons(&browser);
-    assert!(last_stop.ends_with("A real cluster"), "{last_stop}");
+    assert!(last_stop.ends_with("More stories Puzzles How Raft works A real cluster"), "{last_stop}");
     super::course::follow_the_other_stories(&browser);
 
     super::animation::assert_arc_shrinks(&browser);
