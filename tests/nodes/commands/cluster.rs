@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::client_harness::assert_failure;
 use crate::common::{
-    KillOnDrop, TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, temp_dir_env,
+    KillOnDrop, TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, manual, temp_dir_env,
     wait_at_most,
 };
 #[cfg(target_os = "linux")]
@@ -122,6 +122,24 @@ fn wait_for_pids_to_exit(pids: &[String]) {
     for pid in pids {
         let command_line = || fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         wait_at_most(TIMEOUT, &format!("process {pid} exits"), command_line, |line| !line.contains("\0node\0--id="));
+    }
+}
+
+/// "Settings" in client/docs/cluster.md says to give the options of its tables to `client cluster`. If the command lacks
+/// one of them, the row of that option must show what to type instead.
+#[test]
+fn each_setting_in_the_manual_works_with_client_cluster() {
+    let page = manual::read("client/docs/cluster.md");
+    let (_, rest) = page.split_once("## Settings\n").unwrap();
+    let section = rest.split("\n#").next().unwrap();
+    let help = client_command(&["cluster", "--help"]).output().unwrap();
+    let help = String::from_utf8(help.stdout).unwrap();
+
+    let rows = Vec::from_iter(section.lines().filter(|line| line.contains("` | `--")));
+    assert!(!rows.is_empty(), "the section has no options");
+    for row in rows {
+        let option = row.split('`').nth(3).unwrap();
+        assert!(help.contains(option) || row.contains("`client cluster "), "`client cluster` has no option {option}");
     }
 }
 
