@@ -24,8 +24,10 @@ Example:
 Retries never apply a write twice. After a timeout, the error says whether the
 write may still be committed. The key \"log\" is append-only.
 
-Limits: 256 bytes for KEY, 1024 values, and 65536 bytes in total. If KEY or a
-VALUE starts with --, put the argument -- before it.
+Limits: 256 bytes for KEY, 1024 values, and 65536 bytes in total.
+
+To use a KEY or a VALUE that looks like an option, type -- first:
+  client put -- flags --verbose
 ",
     flags: &[("--node", Some("N"))],
     action: Action::WithCluster(run),

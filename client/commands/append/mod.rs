@@ -56,8 +56,10 @@ Examples:
   seq 1000 | client append -
 
 Retries never append a string twice. After a timeout, the error says which
-strings may still be committed. TEXT is UTF-8, up to 65536 bytes. If it starts
-with --, put the argument -- before it.
+strings may still be committed. TEXT is UTF-8, up to 65536 bytes.
+
+To append a string that looks like an option, type -- first:
+  client append -- --verbose
 ",
     flags: &[("--key", Some("KEY")), ("--node", Some("N")), ("--quoted", None), ("--resume", Some("SESSION"))],
     action: Action::WithCluster(run),

@@ -42,7 +42,8 @@ pub fn write_pipelined(
 
     if write_result.is_ok() && printer.committed_count == 0 {
         print_stderr(
-            "client: nothing was appended: no new lines on standard input (docker exec and docker run need -i)\n",
+            "client: nothing was appended: standard input had no lines to append\n\
+             help: if you use docker exec or docker run, add -i. Without it, Docker gives the client no input\n",
         );
     }
     let seconds = started_at.elapsed().as_secs_f64();

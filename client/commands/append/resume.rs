@@ -128,8 +128,9 @@ impl ResumeChecker {
 
         self.has_warned = true;
         print_stderr(
-            "client: some lines cannot be compared with their entries, because the data may have changed since; \
-             their ok assumes the same input and --key\n",
+            "client: some lines cannot be compared with what the cluster has stored, because later writes may have \
+             changed it. The client prints ok for these lines without checking them\n\
+             help: make sure that the input and --key are the same as for the interrupted command\n",
         );
     }
 }
