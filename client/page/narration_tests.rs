@@ -11,7 +11,7 @@ fn sentences(story: &str) -> impl Iterator<Item = &str> {
     story.lines().filter(|line| line.starts_with(['#', '?']))
 }
 
-/// Returns the JSON of the stop whose sentence contains `words`, without quotation marks.
+/// Returns the JSON that the page shows at the first line that contains `words`, without quotation marks.
 fn stop(name: &str, words: &str) -> String {
     let line_index = text_of(name).lines().position(|line| line.contains(words)).expect(words);
     let traffic = &traffic_by_line(text_of(name))[line_index];
@@ -21,11 +21,11 @@ fn stop(name: &str, words: &str) -> String {
 #[test]
 fn stops_show_what_their_sentences_are_about() {
     for (name, words, expected) in [
-        ("log-repair", "names 3@3", "prevLogIndex@prevLogTerm,value:3@3},{name:entries,value:[]}],state:in flight"),
-        ("log-repair", "sends a rejection", "from:[3],to:[1],symbol:✗,kind:AppendEntries reply,term:3"),
+        ("log-repair", "restart 3", "prevLogIndex@prevLogTerm,value:3@3},{name:entries,value:[]}],state:in flight"),
+        ("log-repair", "never 3: TRUNCATE", "from:[3],to:[1],symbol:✗,kind:AppendEntries reply,term:3"),
         (
             "log-repair",
-            "sends a rejection",
+            "never 3: TRUNCATE",
             "value:I lack 3@3},{name:hint,value:my entries of term 2 begin at index 2}",
         ),
         ("log-repair", "its messages are lost", "request:append x,state:failed,answer:no answer"),
@@ -38,13 +38,13 @@ fn stops_show_what_their_sentences_are_about() {
         ("stale-leader", "The read waits", "request:read,state:waiting"),
         (
             "stale-leader",
-            "The read has failed",
+            "see client: read",
             "request:read,state:failed,answer:error when node_1 stepped down: no leader",
         ),
         // These steps have more than six rows, and the message is among the last.
         ("install-snapshot", "has sent its snapshot", "kind:InstallSnapshot,"),
-        ("dead-leader", "two missing entries", "value:[4@2 ADD 2]"),
-        ("dead-leader", "two missing entries", "{name:because,value:my log is too short}"),
+        ("dead-leader", "never t3 LEADER", "value:[4@2 ADD 2]"),
+        ("dead-leader", "never t3 LEADER", "{name:because,value:my log is too short}"),
         ("wrong-5", "has overwritten", "to:[3],symbol:+"),
         ("figure7", "node_2 lacks", "value:[3@3 SET 5]}],state:lost"),
     ] {

@@ -170,7 +170,7 @@
       for (const [name] of VARIABLES) row.append(Object.assign(make('td', name, variables[name].text), { title: variables[name].tooltip }));
       // A bar marks nextIndex: it stands before that entry, or after the last column.
       const cells = row.querySelectorAll('.at');
-      const next = node.up ? Number(variables.next.text) - from : NaN;
+      const next = Number(variables.next.text) - from;
       if (cells[next]) cells[next].classList.add('bar-before');
       else cells[next - 1]?.classList.add('bar-after');
       return row;

@@ -2,6 +2,7 @@
 
 use super::course::{go_to_stop, open_lesson};
 use super::play::open_story;
+use super::stops::{sentence_after, sentence_before};
 use super::*;
 
 /// Plays up to the next stop. Returns each different picture: the nodes' roles, the symbols of the waiting messages,
@@ -19,7 +20,7 @@ pub fn assert_arc_shrinks(browser: &Browser) {
     browser.run_script(include_str!("animation.js"));
     for speed in ["real", "slow"] {
         open_lesson(browser, "basics");
-        go_to_stop(browser, "the shrinking arc");
+        go_to_stop(browser, &sentence_before("basics", "timer 1"));
         browser.run_script(&format!("speed.value = '{speed}'"));
 
         let arcs_of_follower = "frames => frames.filter(frame => frame.roles === 'FFF').map(frame => frame.arc).join()";
@@ -38,22 +39,22 @@ pub fn assert_messages_fly_when_delivered(browser: &Browser) {
 
     // A request flies only after its stop, and a reply appears only after the request has arrived.
     open_lesson(browser, "basics");
-    go_to_stop(browser, "the shrinking arc");
+    go_to_stop(browser, &sentence_before("basics", "timer 1"));
     assert_eq!(pictures_up_to_next_stop(browser), ["FFF []", "CFF []", "CFF [??]"]);
     go_to_stop(browser, "It sends the message RequestVote");
     assert_eq!(pictures_up_to_next_stop(browser), ["CFF [??]", "CFF [] 1?2 1?3", "CFF []", "CFF [✓✓]"]);
     assert_eq!(pictures_up_to_next_stop(browser), ["CFF [✓✓]", "CFF [] 2✓1 3✓1", "CFF []", "LFF []", "LFF [++]"]);
 
     // These messages cause no log line that names their sender's line.
-    go_to_stop(browser, "the leader sends a heartbeat");
+    go_to_stop(browser, &sentence_after("basics", "timer 1"));
     assert_eq!(pictures_up_to_next_stop(browser), ["LFF [♥♥]", "LFF [] 1♥2 1♥3", "LFF []"]);
     open_lesson(browser, "log-repair");
-    go_to_stop(browser, "it sends a rejection");
+    go_to_stop(browser, &sentence_before("log-repair", "deliver 3->1"));
     assert_eq!(pictures_up_to_next_stop(browser), ["LFF [✗]", "LFF [] 3✗1", "LFF [+]"]);
 
     // node_1 gets this entry only after its restart.
     open_lesson(browser, "dead-leader");
-    go_to_stop(browser, "node_2 has won term 2");
+    go_to_stop(browser, &sentence_before("dead-leader", "append 2 \"ADD 2\""));
     let pictures = pictures_up_to_next_stop(browser).join(", ");
     assert!(pictures.contains("×LF [] 2+3") && !pictures.contains('1'), "{pictures}");
 

@@ -2,31 +2,40 @@
 //! at which a story pauses to show a text.
 
 use super::play::{SPACE, STORY_TEXT, message_symbols_are, open_story, tab_to};
+use super::stops::sentence_after;
 use super::*;
 use crate::common::manual;
 
 const LESSONS: [&str; 6] = ["basics", "dead-leader", "split-vote", "denied-vote", "log-repair", "stale-leader"];
 
-/// A part of a stop's text, and what the picture must show at that stop, as course.js describes it.
-const LESSON_STOPS: [(&str, &str); 13] = [
-    ("Only now does the client", "columns: voted For commit Index; bars: ;"),
-    ("Only now does the client", "clients: client of node_1 append \"SET 5\" answer: ok 2@1;"),
-    ("Every request was denied", "Lesson 3 of 6;"),
+/// A lesson, one of its commands or claims, and what the picture must show at the next stop, as course.js describes it.
+const LESSON_STOPS: [(&str, &str, &str); 14] = [
+    ("basics", "deliver 2->1", "columns: voted For commit Index; bars: ;"),
+    ("basics", "deliver 2->1", "clients: client of node_1 append \"SET 5\" answer: ok 2@1;"),
+    ("split-vote", "never t1 LEADER", "Lesson 3 of 6;"),
     (
-        "node_2 denies the vote",
+        "denied-vote",
+        "deliver 3->2",
         "node_2 to node_3 ✗ RequestVote reply term 2 voteGranted false because my log ends at 2@1",
     ),
-    ("Acknowledgements raise it", "nextIndex: – 4 2;"),
-    ("It is now 4 (the bar)", "nextIndex: – 4 4; columns: next Index; bars: 3,3;"),
-    ("names 3@3", "node_1 to node_3 → AppendEntries term 3 prevLogIndex@prevLogTerm 3@3 entries [] in flight;"),
-    ("it sends a rejection", "in flight: ✗; votedFor: ; nextIndex: – 4 4; columns: next Index;"),
-    ("it sends a rejection", "success false because I lack 3@3"),
-    ("has gone back from 4 to 2", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
-    ("The read waits", "entries [] leaderCommit 1 lost;"),
-    ("The read waits", "client of node_1 read waiting…;"),
-    ("The read has failed", "client of node_1 read error when node_1 stepped down: no leader;"),
+    // node_3 is down, and has a bar too.
+    ("log-repair", "append 1 \"SET 5\"", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
+    ("log-repair", "restart 3", "nextIndex: – 4 4; columns: next Index; bars: 3,3;"),
+    (
+        "log-repair",
+        "restart 3",
+        "node_1 to node_3 → AppendEntries term 3 prevLogIndex@prevLogTerm 3@3 entries [] in flight;",
+    ),
+    ("log-repair", "never 3: TRUNCATE", "in flight: ✗; votedFor: ; nextIndex: – 4 4; columns: next Index;"),
+    ("log-repair", "never 3: TRUNCATE", "success false because I lack 3@3"),
+    ("log-repair", "deliver 3->1", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
+    ("stale-leader", "read 1", "entries [] leaderCommit 1 lost;"),
+    ("stale-leader", "read 1", "client of node_1 read waiting…;"),
+    ("stale-leader", "heal", "client of node_1 read error when node_1 stepped down: no leader;"),
+    ("stale-leader", "heal", "client of node_1 append \"at the old leader\" error when node_1 stepped down: unknown"),
 ];
 
+/// A part of a stop's text, and what the picture must show at that stop.
 const OTHER_STOPS: [(&str, &str); 6] = [
     ("node_3 replies ✓ to both", "✓ ✓; votedFor: 1 2 1;"),
     ("node_3 voted twice", "stored on: 3 of 3 2 of 3;"),
@@ -106,7 +115,9 @@ pub fn walk_the_lessons(browser: &Browser) -> String {
     }
 
     let stops = stops_by_lesson.concat();
-    assert_stops_show(&stops, &LESSON_STOPS);
+    for (lesson, line, picture) in LESSON_STOPS {
+        assert_stops_show(&stops, &[(&sentence_after(lesson, line), picture)]);
+    }
 
     for (name, stops) in LESSONS.iter().zip(&stops_by_lesson).rev() {
         wait_for_story(browser, name);

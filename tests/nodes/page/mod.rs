@@ -34,6 +34,7 @@ mod restarts;
 mod saved;
 mod sentences;
 mod stability;
+mod stops;
 #[cfg(all(feature = "exam", unix))] // these tests run students' Python nodes, which is not supported on Windows
 mod student;
 mod truth;

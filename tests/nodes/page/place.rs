@@ -3,6 +3,7 @@
 
 use super::course::{go_to_stop, open_lesson, wait_for_story};
 use super::play::{SPACE, STORY_TEXT, open_story, tab_to};
+use super::stops::sentences_of;
 use super::*;
 
 /// The beginnings of three consecutive sentences of `dead-leader`. The last is a question.
@@ -148,7 +149,8 @@ pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
     wait_for_story(browser, "dead-leader");
     browser.press_keys(LEFT);
     reload(browser);
-    wait_for_stop(browser, "node_1 has learned of term 2");
+    let sentences = sentences_of("dead-leader");
+    wait_for_stop(browser, &sentences[sentences.len() - 2]);
     assert!(browser.eval(STORY_TEXT).contains("Lesson 2 of 6"));
 }
 
