@@ -48,6 +48,14 @@
       this.clientLayer.replaceChildren(...drawClients(step.clients, ring, 'left'), ...drawClients(step.clients, ring, 'right'));
       ring.svg.prepend(this.clientLayer);
     }
+
+    /**
+     * During an animation, the list of messages lags behind the picture. page.css then dims it, and hides its states.
+     * @param {boolean} isOutdated
+     */
+    setOutdated(isOutdated) {
+      this.box.ariaBusy = String(isOutdated);
+    }
   }
 
   /** @param {Row} row */

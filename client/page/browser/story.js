@@ -224,6 +224,7 @@
       const isMidStep = player.playing && (kind === 'story' || lines[at]?.step === step);
       ring.drawLetters(isMidStep ? this.play.underWay(step).filter(({ sent }) => sent < step) : messages);
       this.narration.show(this.run.narration, isMidStep ? step - 1 : this.step(), ring);
+      this.narration.setOutdated(player.playing && at > 0 && !meaning.isWords(lines[at - 1]));
 
       ring.letters.ariaDisabled = String(this.screen.isFolded);
       ring.drawGrips(state, this.tools.click === 'drop');

@@ -11,6 +11,12 @@ function arcOf(node) {
   return Math.round(parts.reduce((sum, part) => sum + parseFloat(part.getAttribute('stroke-dasharray')), 0));
 }
 
+function describeList() {
+  const isDimmed = getComputedStyle(all('#traffic ol')[0]).opacity < 1;
+  const hasStates = all('#traffic .state').some((state) => state.checkVisibility({ visibilityProperty: true }));
+  return `${isDimmed ? 'dimmed' : ''}${hasStates ? 'with states' : ''}`;
+}
+
 Page.watchAnimation = async () => {
   await new Promise((done) => { requestAnimationFrame(done); });
 
@@ -43,6 +49,7 @@ Page.watchAnimation = async () => {
       roles: all('#ring .node .letter').map((letter) => letter.textContent).join(''),
       waiting: all('.message text').map((symbol) => symbol.textContent).join(''),
       flying: flights.map(({ from, to, sign }) => `${from}${sign}${to}`).join(' '),
+      list: describeList(),
     });
   }
 

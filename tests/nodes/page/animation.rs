@@ -64,6 +64,20 @@ pub fn assert_messages_fly_when_delivered(browser: &Browser) {
     assert_eq!(pictures_up_to_next_stop(browser), ["FFL [++]", "FFL []", "FF× []"]);
 }
 
+/// The list of messages changes only between two commands. So it must not call a PreVote "in flight" while the picture
+/// already shows the new leader.
+pub fn assert_list_is_dimmed_until_the_stop(browser: &Browser) {
+    browser.run_script(include_str!("animation.js"));
+    open_lesson(browser, "dead-leader");
+    go_to_stop(browser, &sentence_before("dead-leader", "see 2: t2 LEADER STATE"));
+
+    let describe = "frame => `${frame.roles} ${frame.list}`";
+    let frames = browser.eval(&format!("Page.watchAnimation().then(frames => frames.map({describe}).join())"));
+    let mut pictures = Vec::from_iter(frames.split(','));
+    pictures.dedup();
+    assert_eq!(pictures, ["×PF with states", "×PF dimmed", "×CF dimmed", "×LF dimmed", "×LF with states"]);
+}
+
 #[test]
 #[ignore = "needs chromedriver"]
 fn animations_show_what_the_sentences_say() {
@@ -71,5 +85,6 @@ fn animations_show_what_the_sentences_say() {
     let _client = open_story(&browser, "#start");
     assert_arc_shrinks(&browser);
     assert_messages_fly_when_delivered(&browser);
+    assert_list_is_dimmed_until_the_stop(&browser);
     assert_no_page_errors(&browser);
 }
