@@ -69,6 +69,7 @@
       const runs = data && data.runs && data.runs > 1 ? `${data.runs} runs; ` : '';
       const [kind, words, title] = !data ? ['secret', '', ''] : some(data.broken) ? ['bad', '', ''] : unbroken(data);
       this.box.className = `verdict ${kind}`;
+      document.body.classList.toggle('violated', kind === 'bad');
       this.words.title = title;
       if (kind === 'bad') this.accuse(runs, this.broken[0]);
       else if (data) say(this.words, runs + words);
