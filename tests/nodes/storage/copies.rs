@@ -23,7 +23,7 @@ fn kill_all_and_restore(cluster: &mut TestCluster, backup: &TempDir) {
 /// Backs up a running cluster so that node_3's copy is the newest, and restores the backup twice:
 ///
 /// 1. Nodes 1 and 2 elect a leader before node_3 starts. node_3 must report that its log conflicts.
-/// 2. node_3 starts first, as `client/docs/data.md` advises. All entries must be recovered.
+/// 2. node_3 starts first. All entries must be recovered.
 fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     let mut cluster =
         TestCluster::start_with(3, &[&TIMERS[..], &[("SNAPSHOT_LOG_BYTES", snapshot_log_bytes)]].concat());
