@@ -116,24 +116,37 @@ pub fn run_manual_command(command: &str, dir: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Runs each line of a code block of the manual in `dir`, with the test cluster's timers and ports. A block may delete
-/// volumes, so this accepts only commands that cannot reach those of another project.
-pub fn run_manual_block(block: &str, dir: &Path) {
+/// The Docker commands that act only on the containers that they name. [`ComposeCluster::start`] has checked that the
+/// manual's containers belong to the test cluster.
+const COMMANDS_FOR_NAMED_CONTAINERS: [&str; 5] =
+    ["cp ", "container start ", "container stop ", "exec ", "run --rm -l com.docker.compose.project --volumes-from "];
+
+/// Runs each line of a code block of the manual in `dir`, with the test cluster's timers and ports. Returns the output
+/// of the last line. A block may delete volumes, so this accepts only commands that cannot reach those of another
+/// project.
+pub fn run_manual_block(block: &str, dir: &Path) -> String {
+    let mut output = String::new();
     for line in block.lines() {
         let mut command = match Vec::from_iter(line.split(' '))[..] {
             ["docker", "compose", subcommand, ref arguments @ ..] if !subcommand.starts_with('-') => {
                 let file = concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml");
                 compose(&[&["-f", file, subcommand], arguments].concat())
             }
-            ["docker", "cp", source, destination] => {
-                let mut command = Command::new("docker");
-                command.args(["cp", source, destination]);
+            _ if acts_only_on_named_containers(line) => {
+                let mut command = Command::new("sh");
+                command.args(["-c", line]);
                 command
             }
             _ => panic!("cannot confine this command to the project {PROJECT}: {line}"),
         };
-        run_ok(command.current_dir(dir));
+        output = run_ok(command.current_dir(dir));
     }
+    output
+}
+
+fn acts_only_on_named_containers(line: &str) -> bool {
+    let is_allowed = |command: &str| COMMANDS_FOR_NAMED_CONTAINERS.iter().any(|start| command.starts_with(start));
+    !line.contains("docker-compose") && line.split("docker ").skip(1).all(is_allowed)
 }
 
 pub fn is_compose_1() -> bool {

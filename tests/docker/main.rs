@@ -18,6 +18,8 @@ mod env_file;
 mod image;
 #[path = "../test_util/manual.rs"]
 mod manual;
+#[path = "../test_util/manual_page.rs"]
+mod manual_page;
 mod readme;
 
 use std::fs;
@@ -117,7 +119,7 @@ fn three_node_cluster_works() {
             ctrl_c_stops_single_container_cluster,
             cluster_recovers_when_node_addresses_change,
             http_api_works_and_is_published_on_localhost_only,
-            data::recovery_procedures_work,
+            data::lost_disk_is_readmitted,
             port_conflict_affects_only_web_service,
             log_survives_compose_down,
             data::restore_returns_to_the_backup,
@@ -138,6 +140,13 @@ fn five_node_cluster_works() {
             cluster_tolerates_two_stopped_nodes,
         ],
     );
+}
+
+/// `.ci/run` leaves this test to `--full`. The tests of tests/nodes run the same steps without Docker.
+#[test]
+#[ignore = "needs Docker"]
+fn cluster_can_be_rebuilt_after_compose_down() {
+    run_on_fresh_cluster(&THREE_NODES, &[data::rebuild_keeps_strings_and_keys]);
 }
 
 /// Grades two submissions with the commands from client/docs/teachers.md. Only the checks named `votes` are run.

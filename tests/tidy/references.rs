@@ -232,7 +232,9 @@ fn page_and_section_exist(page_path: &str, section: Option<&str>) -> bool {
 fn pages_and_sections_named_by_releases_exist() {
     for (page, text) in [
         ("data", "# A conflicting log\n"),
+        ("data", "# A lost disk\n"),
         ("data", "# A missing entry\n"),
+        ("data", "# A single surviving node\n"),
         ("data", "# Copies of a running cluster\n"),
         ("data", "# Data of two clusters\n"),
         ("data", "# Files that change while a node runs\n"),

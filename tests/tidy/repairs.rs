@@ -1,4 +1,4 @@
-//! Checks that somebody under stress can follow the repairs in client/docs/data.md.
+//! Checks that a user can find each message in client/docs/data.md, and can adapt its commands to five nodes.
 
 use crate::fail_if_any;
 use crate::project::{read, read_files};
@@ -6,44 +6,48 @@ use crate::rust_source::non_test_code;
 
 const PAGE: &str = "client/docs/data.md";
 
-#[test]
-fn survivable_losses_are_stated_before_the_first_deletion() {
-    let page = read(PAGE);
-    let (before, _) = page.split_once("\n## Which losses the cluster survives\n").expect("the section exists");
+/// The words by which a user finds a message in the page. Released versions print them too.
+const WORDS_OF_MESSAGES: [&str; 17] = [
+    "connected with unknown disk",
+    "expects this node to have disk",
+    "this node has lost synced data and cannot start",
+    "has a new disk",
+    "its disk lost synced data",
+    "is missing from this node's log",
+    "is missing a committed entry",
+    " is lost: ",
+    "no node has it",
+    "This node continues without it",
+    "a majority has lost its disks",
+    "has data of cluster",
+    "These nodes are not one cluster",
+    "has a conflicting log",
+    "while the node was running",
+    "not ready",
+    "not shown",
+];
 
-    assert!(!before.contains("```"), "move the section above the first command of {PAGE}");
-}
-
-/// The table at the top of the page leads from the words of an error message to its repair.
 #[test]
-fn messages_have_the_words_that_the_table_quotes() {
+fn page_quotes_the_words_of_each_message() {
     let mut code = String::new();
-    for (path, text) in read_files(&["src"], &[".rs"]) {
+    for (path, text) in read_files(&["src", "client"], &[".rs"]) {
         code += &non_test_code(&path, &text);
     }
     // A string literal can continue on the next line, after a backslash.
     let code = Vec::from_iter(code.split_whitespace().filter(|word| *word != "\\")).join(" ");
-
     let page = read(PAGE);
-    let (introduction, _) = page.split_once("\n## ").expect("the page has sections");
-    let table: String = introduction.lines().filter(|line| line.starts_with('|')).collect();
-    let quotes = Vec::from_iter(table.split('`').skip(1).step_by(2));
-    assert!(quotes.len() >= 7, "only {quotes:?} found: the scanner is broken");
 
-    let errors = quotes.into_iter().filter(|quote| !code.contains(quote)).map(str::to_owned).collect();
-    fail_if_any(errors, &format!("No message has these words, which {PAGE} quotes. Keep them in the message."));
-}
+    let mut errors = Vec::new();
+    for words in WORDS_OF_MESSAGES {
+        if !code.contains(words) {
+            errors.push(format!("no message has {words:?}"));
+        }
+        if !page.contains(words) {
+            errors.push(format!("{PAGE} lacks {words:?}"));
+        }
+    }
 
-/// tests/docker/data.rs runs the commands of the restore. The repair repeats them, so it must not fall behind.
-#[test]
-fn repair_puts_copies_in_place_like_a_restore() {
-    let backup_page = read("client/docs/backup.md");
-    let (_, restore) = backup_page.split_once("\n## Restore\n").expect("the section exists");
-    let (until_start, _) = restore.split_once("**4. Start the cluster").expect("the step exists");
-    let commands = Vec::from_iter(until_start.lines().filter(|line| line.starts_with("docker ")));
-
-    let block = format!("```\n{}\n```", commands.join("\n"));
-    assert!(read(PAGE).contains(&block), "{PAGE} lacks these commands:\n{block}");
+    fail_if_any(errors, "Keep these words in the message, and on one line of the page.");
 }
 
 /// Otherwise a reader with five nodes starts only a part of the cluster, or leaves the ports of two nodes closed.

@@ -31,7 +31,7 @@ pub fn commit_on_all_nodes(cluster: &TestCluster, text: &str) {
 }
 
 /// Waits until the running nodes have equal logs, and each has saved the id of its last entry in its `committed` file.
-pub fn wait_until_commit_is_saved(cluster: &TestCluster) {
+fn wait_until_commit_is_saved(cluster: &TestCluster) {
     cluster.wait_for_equal_logs();
     let has_saved_last_id =
         |node| Some(read_committed_file(cluster, node).starts_with(&format!("{} ", cluster.status(node)?.last)));

@@ -6,5 +6,4 @@ mod copies;
 mod disk;
 pub mod missing_entry;
 pub mod slow_disk;
-mod survivors;
 mod trust;
