@@ -1,4 +1,5 @@
 //! Checks that a user can find each message in client/docs/data.md, and can adapt its commands to five nodes.
+//! tests/nodes/storage/repairs/mod.rs follows the steps of that page.
 
 use crate::fail_if_any;
 use crate::project::{read, read_files};

@@ -5,5 +5,7 @@ mod changed_files;
 mod copies;
 mod disk;
 pub mod missing_entry;
+#[cfg(unix)] // these tests run the manual's commands for bash
+mod repairs;
 pub mod slow_disk;
 mod trust;

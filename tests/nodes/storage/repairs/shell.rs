@@ -1,0 +1,168 @@
+//! Runs the code blocks of the manual on a [`TestCluster`]. A command that manages containers is imitated with the
+//! cluster's processes and directories. All other commands run in bash, with the real client.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+
+use crate::common::{TempDir, TestCluster, binary_path, clean_command, copy_dir, wait_until};
+
+/// The start of the command that deletes a container's data, and its end. The container's name is between them.
+const DELETE_DATA: (&str, &str) =
+    ("run --rm -l com.docker.compose.project --volumes-from ", " raft-lab find /data -mindepth 1 -delete");
+
+pub struct Shell {
+    pub cluster: TestCluster,
+    temp_dir: TempDir,
+    /// False after `docker compose down`.
+    has_containers: bool,
+    is_lab_running: bool,
+}
+
+impl Shell {
+    pub fn new(cluster: TestCluster) -> Shell {
+        let shell = Shell { cluster, temp_dir: TempDir::new(), has_containers: true, is_lab_running: true };
+        fs::create_dir(shell.dir()).unwrap();
+        shell
+    }
+
+    /// Returns the directory in which the commands run.
+    pub fn dir(&self) -> PathBuf {
+        self.temp_dir.path().join("Zoë's lab")
+    }
+
+    /// Runs a code block. Returns what the commands after the last imitated one have printed to standard output.
+    pub fn run(&mut self, block: &str) -> String {
+        let mut script = String::new();
+        for line in block.lines() {
+            match line.strip_prefix("docker ") {
+                Some(command) if !command.starts_with("exec ") => {
+                    self.run_in_bash(&script);
+                    script.clear();
+                    self.imitate_docker(command);
+                }
+                _ => script += &format!("{line}\n"),
+            }
+        }
+
+        String::from_utf8_lossy(&self.run_in_bash(&script).stdout).into_owned()
+    }
+
+    /// Runs a script in which `$DIR` is the directory with the directories of all nodes.
+    pub fn run_in_bash(&self, script: &str) -> Output {
+        assert!(self.is_lab_running || !script.contains("docker exec "), "the container lab is not running: {script}");
+        let script = script.replace("docker exec lab ", "").replace("docker exec -i lab ", "");
+        let client_function = r#"client() { "$CLIENT" --timeout "$SECONDS_TO_WAIT" "$@"; }"#;
+
+        let mut bash = clean_command("bash");
+        bash.arg("-c").arg(format!("{client_function}\n{script}"));
+        bash.env("CLIENT", binary_path("client")).env("CLUSTER", self.cluster.peer_list());
+        bash.env("SECONDS_TO_WAIT", self.client_timeout(&script));
+        bash.env("DIR", self.cluster.data_dir(1).parent().unwrap());
+        bash.env("LANG", "C.UTF-8");
+        bash.current_dir(self.dir()).stdin(Stdio::null()).output().unwrap()
+    }
+
+    /// A user waits 30 s for a node that cannot show its local copy. The test need not.
+    fn client_timeout(&self, script: &str) -> &'static str {
+        let is_readable = |node| self.cluster.committed_strings(node).is_some();
+        let is_hopeless = script.contains(" --node ") && !self.cluster.running_nodes().into_iter().any(is_readable);
+        if is_hopeless { "0.1" } else { "30" }
+    }
+
+    /// `command` is the text after `docker`.
+    fn imitate_docker(&mut self, command: &str) {
+        let creates_containers = command.starts_with("compose up ");
+        assert!(self.has_containers || creates_containers, "there are no containers for `docker {command}`");
+        self.has_containers = true;
+
+        if let Some(container) = command.strip_prefix(DELETE_DATA.0).and_then(|rest| rest.strip_suffix(DELETE_DATA.1)) {
+            let dir = self.dir_of_stopped_node(container);
+            fs::remove_dir_all(&dir).unwrap();
+            fs::create_dir(&dir).unwrap();
+            return;
+        }
+
+        match Vec::from_iter(command.split(' '))[..] {
+            ["compose", "up", "--no-start", "--no-recreate"] => {}
+            ["compose", "up", "-d", ref containers @ ..] => {
+                self.start_containers(containers);
+                self.cluster.start_first_election();
+            }
+            ["compose" | "container", "start", ref containers @ ..] => self.start_containers(containers),
+            ["compose", "stop"] => self.stop_all_containers(),
+            ["compose" | "container", "stop", container] => self.cluster.kill(node_number(container)),
+            ["compose", "down"] => {
+                self.stop_all_containers();
+                self.has_containers = false;
+            }
+            ["cp", source, destination] => {
+                let container = source.strip_suffix(":/data").expect("the command copies a node's directory");
+                copy_dir(&self.dir_of_stopped_node(container), &self.dir().join(destination));
+            }
+            _ => panic!("this test cannot imitate `docker {command}`"),
+        }
+    }
+
+    fn dir_of_stopped_node(&self, container: &str) -> PathBuf {
+        let node = node_number(container);
+        assert!(!self.cluster.is_running(node), "the manual must stop {container} before it touches its files");
+
+        // A volume always exists, even if the node has not started since it was emptied.
+        let dir = self.cluster.data_dir(node);
+        fs::create_dir_all(&dir).unwrap();
+        dir
+    }
+
+    fn start_containers(&mut self, containers: &[&str]) {
+        for container in containers {
+            match *container {
+                // `web` depends on `lab`.
+                "lab" | "web" => self.is_lab_running = true,
+                _ => self.start_node(node_number(container)),
+            }
+        }
+    }
+
+    fn stop_all_containers(&mut self) {
+        for node in 1..=self.cluster.size() {
+            self.cluster.kill(node);
+        }
+        self.is_lab_running = false;
+    }
+
+    /// Starts the node unless it is running. Waits until it answers, or has exited because its data is corrupt.
+    pub fn start_node(&mut self, node: usize) {
+        self.cluster.take_exit_status(node);
+        if !self.cluster.is_running(node) {
+            self.cluster.start_node(node);
+        }
+
+        let has_started_or_exited =
+            || self.cluster.status(node).is_some() || self.cluster.take_exit_status(node).is_some();
+        wait_until(&format!("node_{node} answers or exits"), has_started_or_exited, |is_done| *is_done);
+    }
+
+    /// Calls `read` with the shell's directory and those of the nodes. No node changes a file meanwhile.
+    pub fn while_nodes_are_paused<T>(&mut self, read: impl FnOnce(&[&Path]) -> T) -> T {
+        for node in 1..=self.cluster.size() {
+            self.cluster.take_exit_status(node);
+        }
+        let nodes = self.cluster.running_nodes();
+        for node in &nodes {
+            self.cluster.pause(*node);
+        }
+
+        let result = read(&[&self.dir(), self.cluster.data_dir(1).parent().unwrap()]);
+
+        if !nodes.is_empty() {
+            self.cluster.resume_all(&nodes);
+        }
+        result
+    }
+}
+
+fn node_number(container: &str) -> usize {
+    let number = container.strip_prefix("node_").and_then(|number| number.parse().ok());
+    number.unwrap_or_else(|| panic!("{container} is not a node"))
+}
