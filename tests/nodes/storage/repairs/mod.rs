@@ -22,14 +22,16 @@ mod without_docker;
 mod writes;
 
 use std::collections::BTreeMap;
+use std::fs;
 
 use raft_lab::text::random::Random;
 
-use crate::common::manual;
 use crate::common::sample::{is_full_run, test_seed};
+use crate::common::{TestCluster, manual};
 use accident::Accident;
 use page::Page;
 use plan::{Damage, Plan};
+use shell::Shell;
 use user::{Repair, User};
 use verdict::{Finding, read_all_files};
 
@@ -125,6 +127,22 @@ fn rebuild_recovers_strings_that_no_node_shows() {
     let outcome = run(&plan_with_outdated_survivor(), &Page::repairs());
 
     assert_eq!(kinds_of_findings(&outcome), [Finding::InSearchOfKeys], "{outcome:?}");
+}
+
+/// `client append --key log é é` stores both strings in one entry, so `client log` prints two equal lines.
+#[test]
+#[ignore = "needs bash"]
+fn rebuild_keeps_equal_strings_of_one_entry() {
+    let mut shell = Shell::new(TestCluster::new_stopped(3, &[]));
+    let rescue = shell.dir().join("rescue");
+    let older_log = "2@1 \"é\"\n2@1 \"é\"\n";
+    let newer_log = format!("{older_log}3@1 \"é\"\n");
+    fs::create_dir(&rescue).unwrap();
+    fs::write(rescue.join("saved_1.txt"), older_log).unwrap();
+    fs::write(rescue.join("saved_2.txt"), &newer_log).unwrap();
+
+    shell.run(&Page::repairs().step("Rebuild the cluster", 5)[0]);
+    assert_eq!(fs::read_to_string(rescue.join("committed.txt")).unwrap(), newer_log);
 }
 
 /// Returns the page with a deliberate mistake, to show that the tests would notice it.
