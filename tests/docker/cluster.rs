@@ -116,10 +116,20 @@ pub fn run_manual_command(command: &str, dir: &str) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// The Docker commands that act only on the containers that they name. [`ComposeCluster::start`] has checked that the
-/// manual's containers belong to the test cluster.
-const COMMANDS_FOR_NAMED_CONTAINERS: [&str; 5] =
-    ["cp ", "container start ", "container stop ", "exec ", "run --rm -l com.docker.compose.project --volumes-from "];
+/// How a command of the manual may start, unless it is one of Compose. Each reaches only the current directory, or a
+/// container that belongs to the test cluster, as [`ComposeCluster::start`] has checked.
+const CONFINED_COMMANDS: [&str; 10] = [
+    "docker cp node_",
+    "docker cp backup_",
+    "docker container start node_",
+    "docker container stop node_",
+    "docker exec lab ",
+    "docker exec -i lab ",
+    "docker run --rm -l com.docker.compose.project --volumes-from node_",
+    "mkdir rescue",
+    "ls rescue/",
+    "cat rescue/",
+];
 
 /// Runs each line of a code block of the manual in `dir`, with the test cluster's timers and ports. Returns the output
 /// of the last line. A block may delete volumes, so this accepts only commands that cannot reach those of another
@@ -132,7 +142,7 @@ pub fn run_manual_block(block: &str, dir: &Path) -> String {
                 let file = concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml");
                 compose(&[&["-f", file, subcommand], arguments].concat())
             }
-            _ if acts_only_on_named_containers(line) => {
+            _ if line.split(" | ").all(is_confined) => {
                 let mut command = Command::new("sh");
                 command.args(["-c", line]);
                 command
@@ -144,9 +154,9 @@ pub fn run_manual_block(block: &str, dir: &Path) -> String {
     output
 }
 
-fn acts_only_on_named_containers(line: &str) -> bool {
-    let is_allowed = |command: &str| COMMANDS_FOR_NAMED_CONTAINERS.iter().any(|start| command.starts_with(start));
-    !line.contains("docker-compose") && line.split("docker ").skip(1).all(is_allowed)
+fn is_confined(command: &str) -> bool {
+    let starts_another_command = command.contains([';', '&', '|', '`', '$']);
+    !starts_another_command && CONFINED_COMMANDS.iter().any(|start| command.starts_with(start))
 }
 
 pub fn is_compose_1() -> bool {
