@@ -65,8 +65,8 @@ impl User<'_> {
             }
 
             let file_name = key.replace([' ', '/'], "-");
-            self.shell
-                .run(&block(3, 1).replace(" a ", &format!(" '{key}' ")).replace("_a_", &format!("_{file_name}_")));
+            let save_key = block(3, 1).replace(" a ", &format!(" '{key}' ")).replace("_a_", &format!("_{file_name}_"));
+            self.shell.run(&save_key);
             key_files.entry(key).or_default().push(format!("{file_name}_{node}"));
         }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use crate::common::{TempDir, TestCluster, binary_path, clean_command, copy_dir, wait_until};
+use crate::storage::missing_entry::kill_all;
 
 /// The start of the command that deletes a container's data, and its end. The container's name is between them.
 const DELETE_DATA: (&str, &str) =
@@ -125,9 +126,7 @@ impl Shell {
     }
 
     fn stop_all_containers(&mut self) {
-        for node in 1..=self.cluster.size() {
-            self.cluster.kill(node);
-        }
+        kill_all(&mut self.cluster);
         self.is_lab_running = false;
     }
 
