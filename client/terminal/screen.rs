@@ -1,4 +1,4 @@
-//! Detects the terminal's current width and whether its rows can be redrawn.
+//! Detects the terminal's current size and whether its rows can be redrawn.
 //!
 //! `client watch` and `client cluster` update the rows that they printed last: they move the cursor up, and print the
 //! rows again. That is safe only if the shell has printed nothing in between.
@@ -19,8 +19,13 @@ const DEFAULT_WIDTH: usize = 80;
 pub struct Screen {
     /// The number of columns.
     pub width: usize,
-    /// Whether the program may move the cursor up and redraw the rows that it printed last.
+    /// The number of lines. It is `None` if the terminal does not report its size, in which case `width` is a guess.
+    pub height: Option<usize>,
+    /// Whether the program may move the cursor, and change the text on the screen.
     pub is_rewritable: bool,
+    /// Whether the program was suspended since it last asked for the state. The shell has then printed its prompt below
+    /// the program's rows, so redrawing them would overwrite the wrong lines.
+    pub was_suspended: bool,
 }
 
 impl Screen {
@@ -28,16 +33,12 @@ impl Screen {
     /// may have been resized. The program may also have become a background job, which shares the terminal with the
     /// shell.
     pub fn current() -> Screen {
-        let width = match width::terminal_width_without_waiting() {
-            Some(columns) => usize::try_from(columns).unwrap_or(DEFAULT_WIDTH),
-            None => DEFAULT_WIDTH,
-        };
+        let size = width::terminal_size().unwrap_or_default();
+        let width = if size.columns > 0 { usize::from(size.columns) } else { DEFAULT_WIDTH };
+        let height = if size.columns > 0 && size.rows > 0 { Some(usize::from(size.rows)) } else { None };
 
-        let is_foreground_terminal = is_ansi_terminal(&io::stdout()) && !in_background();
-        // While a program is suspended, the shell prints its prompt below the program's rows. Redrawing them would then
-        // overwrite the wrong lines.
-        let was_suspended = take_suspension();
-        Screen { width, is_rewritable: is_foreground_terminal && !was_suspended }
+        let is_rewritable = is_ansi_terminal(&io::stdout()) && !in_background();
+        Screen { width, height, is_rewritable, was_suspended: take_suspension() }
     }
 }
 

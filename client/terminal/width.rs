@@ -1,4 +1,4 @@
-//! Measures the width of the terminal and of text, and wraps text to fit.
+//! Measures the size of the terminal and the width of text, and wraps text to fit.
 //!
 //! Under Docker, a terminal may report a width of zero, for two reasons:
 //!
@@ -20,11 +20,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// call may block briefly.
 pub fn terminal_width() -> Option<u64> {
     wait_once_for_width();
-    terminal_width_without_waiting()
-}
-
-/// Like [`terminal_width`], but never waits.
-pub fn terminal_width_without_waiting() -> Option<u64> {
     stty_columns().filter(|columns| *columns > 0)
 }
 
@@ -50,8 +45,20 @@ fn wait_once_for_width() {
     });
 }
 
-/// Reads the terminal width by running `stty`, because the standard library has no API for it.
 fn stty_columns() -> Option<u64> {
+    terminal_size().map(|size| u64::from(size.columns))
+}
+
+/// A size as the terminal reports it. Either number is zero if it was never set.
+#[derive(Default)]
+pub struct TerminalSize {
+    pub rows: u16,
+    pub columns: u16,
+}
+
+/// Reads the terminal's size by running `stty`, because the standard library has no API for it. Never waits for a
+/// non-zero width. Returns `None` if standard output is not a terminal, or `stty` fails.
+pub fn terminal_size() -> Option<TerminalSize> {
     if !io::stdout().is_terminal() {
         return None;
     }
@@ -61,8 +68,8 @@ fn stty_columns() -> Option<u64> {
 
     // The output is the number of rows and the number of columns, like `24 80`.
     let size = String::from_utf8(output.stdout).ok()?;
-    let columns = size.split_whitespace().nth(1)?;
-    columns.parse().ok()
+    let (rows, columns) = size.trim().split_once(' ')?;
+    Some(TerminalSize { rows: rows.parse().ok()?, columns: columns.parse().ok()? })
 }
 
 /// Wraps the text at spaces into rows of at most `width` columns. A word that is longer than a row is split.
@@ -116,6 +123,31 @@ impl Rows {
 /// Returns the number of columns that `text` occupies in a terminal.
 pub fn display_width(text: &str) -> usize {
     text.chars().map(char_display_width).sum()
+}
+
+/// Returns an upper bound for the number of lines that a terminal fills with `line`, which has no newline.
+pub fn max_line_count(line: &str, screen_width: usize) -> usize {
+    let mut line_count = 1;
+    let mut used_columns = 0;
+    for c in line.chars() {
+        let width = max_char_width(c);
+        if used_columns + width > screen_width {
+            line_count += 1;
+            used_columns = 0;
+        }
+        used_columns += width;
+    }
+    line_count
+}
+
+/// Like [`char_display_width`], but if in doubt, returns the larger number.
+fn max_char_width(c: char) -> usize {
+    match c {
+        '\t' => 8,
+        // From here on, narrow symbols such as ✓ are mixed with wide emoji such as ✅.
+        '\u{2300}'.. => 2,
+        _ => char_display_width(c),
+    }
 }
 
 /// Returns the number of columns that a character occupies: two for East Asian characters and emoji, and zero for

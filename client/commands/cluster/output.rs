@@ -133,7 +133,7 @@ impl TerminalOutput {
         let log_file =
             File::create_new(&log_path).map_err(|error| format!("cannot create {}: {error}", log_path.display()))?;
 
-        let rows = LiveRows::new(colors, Some(footer));
+        let rows = LiveRows::with_input(colors, footer);
         Ok(TerminalOutput { rows, throttle: Throttle::default(), log_path, log_file: Some(log_file) })
     }
 

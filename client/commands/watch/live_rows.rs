@@ -7,7 +7,7 @@
 //!
 //! A *group* is a row that counts repeated events, like the second one above. A group is *open* while its count can
 //! still grow. Open groups stay at the bottom and are redrawn in place. All other rows are *finished*, and are printed
-//! only once. This module never changes a terminal mode, so there is nothing to restore if the program is killed.
+//! only once. This module formats the rows, and [`BottomRows`] puts them on the screen.
 
 use raft_lab::event::{Event, EventKind, Source, paint};
 use raft_lab::text::{TimeOfDay, format_duration};
@@ -18,19 +18,14 @@ use super::rows::{RowBuilder, WatchRow};
 use super::story_faults::{FaultGroup, parse_fault};
 use crate::log_output::feed::WatchedLine;
 use crate::net::faults::join_nodes;
+use crate::terminal::bottom_rows::{BottomRows, Row};
 use crate::terminal::screen::Screen;
-use crate::terminal::width::{display_width, wrap};
+use crate::terminal::width::wrap;
 
 /// The width of the time column, including its trailing space, in characters: `12:00:07 `.
 const TIME_WIDTH: usize = 9;
 /// The minimum width of a row's text. It applies even if the terminal is too narrow.
 const MIN_TEXT_WIDTH: usize = 20;
-
-// ANSI escape sequences.
-const SAVE_CURSOR: &str = "\x1b7";
-const RESTORE_CURSOR: &str = "\x1b8";
-const ERASE_TO_END_OF_LINE: &str = "\x1b[K";
-const ERASE_TO_END_OF_SCREEN: &str = "\x1b[J";
 
 #[derive(Default)]
 pub struct LiveRows {
@@ -38,24 +33,21 @@ pub struct LiveRows {
     colors: bool,
     /// A row that stays below all others.
     footer: Option<String>,
-    /// The widths of the open groups and the footer that are now on the screen. The next `render` redraws them.
+    /// The open groups and the footer that are now on the screen. The next `render` redraws them.
     ///
     /// Until then, the cursor rests on the line below them. Typed input, messages on standard error and the shell
-    /// prompt therefore start on an empty line.
-    redrawable_widths: Vec<usize>,
-}
-
-/// An open group or the footer, truncated to one line of the terminal.
-struct RedrawableRow {
-    /// The text, with its colours and its newline.
-    text: String,
-    /// The number of columns that the text occupies.
-    width: usize,
+    /// prompt therefore get a line of their own.
+    bottom_rows: BottomRows,
 }
 
 impl LiveRows {
-    pub fn new(colors: bool, footer: Option<String>) -> LiveRows {
-        LiveRows { colors, footer, ..LiveRows::default() }
+    pub fn new(colors: bool) -> LiveRows {
+        LiveRows { colors, ..LiveRows::default() }
+    }
+
+    /// For a program that reads commands. The user types them below `footer`.
+    pub fn with_input(colors: bool, footer: String) -> LiveRows {
+        LiveRows { colors, footer: Some(footer), bottom_rows: BottomRows::with_input(), ..LiveRows::default() }
     }
 
     /// Adds a log line, which the next [`LiveRows::render`] will show.
@@ -84,53 +76,24 @@ impl LiveRows {
     /// Call this after the user has typed a line. The echo has moved the cursor down, so the open groups can no longer
     /// be redrawn in place. They stay on the screen as they are, and counting starts afresh.
     pub fn handle_typed_line(&mut self) {
-        if !self.redrawable_widths.is_empty() {
-            self.redrawable_widths.clear();
+        if !self.bottom_rows.is_empty() {
+            self.bottom_rows.forget();
             self.row_builder.discard_groups();
         }
     }
 
     /// Returns the text and escape sequences that update the terminal.
     pub fn render(&mut self, screen: Screen) -> String {
-        let mut finished = String::new();
+        let mut finished = Vec::new();
         for row in self.row_builder.take_finished() {
-            finished += &self.format_finished_row(&row, screen.width);
+            finished.push(self.format_finished_row(&row, screen.width));
         }
+
         let redrawable = self.redrawable_rows(screen);
-
-        let update = self.replace_bottom_rows(finished, &redrawable, screen);
-        self.redrawable_widths = redrawable.iter().map(|row| row.width).collect();
-        update
+        self.bottom_rows.update(&finished, &redrawable, screen)
     }
 
-    /// Returns the output that replaces the previous redrawable rows with `finished`, followed by `redrawable`.
-    /// There are three cases:
-    /// - There are no old rows, or they cannot be overwritten. Print below them.
-    /// - No row is added or removed, as when only a count has changed. Overwrite each old row.
-    /// - Otherwise, erase the old rows, and print from there.
-    fn replace_bottom_rows(&self, finished: String, redrawable: &[RedrawableRow], screen: Screen) -> String {
-        let old_row_count = self.redrawable_widths.len();
-        let new_rows: Vec<&str> = redrawable.iter().map(|row| row.text.as_str()).collect();
-
-        // If the terminal has become narrower, the old rows may have wrapped, and overwriting them is unsafe.
-        let may_have_wrapped = self.redrawable_widths.iter().any(|&row_width| row_width > screen.width);
-        let can_overwrite = old_row_count > 0 && screen.is_rewritable && !may_have_wrapped;
-        if !can_overwrite {
-            return finished + &new_rows.concat();
-        }
-
-        let move_to_first_old_row = format!("\x1b[{old_row_count}A\r");
-        let fits_in_place = finished.is_empty() && new_rows.len() == old_row_count;
-        if fits_in_place {
-            // Save and restore the cursor, because the user may be in the middle of typing.
-            let overwrite_rows: String = new_rows.iter().map(|row| format!("{ERASE_TO_END_OF_LINE}{row}")).collect();
-            return format!("{SAVE_CURSOR}{move_to_first_old_row}{overwrite_rows}{RESTORE_CURSOR}");
-        }
-
-        format!("{move_to_first_old_row}{ERASE_TO_END_OF_SCREEN}{finished}{}", new_rows.concat())
-    }
-
-    fn format_finished_row(&self, row: &WatchRow, screen_width: usize) -> String {
+    fn format_finished_row(&self, row: &WatchRow, screen_width: usize) -> Row {
         match row {
             WatchRow::Event { nodes, event } => self.format_wrapped(event, &event_text(nodes, event), screen_width),
             WatchRow::Truncate { event, entries, reason } => {
@@ -142,14 +105,14 @@ impl LiveRows {
                 self.format_wrapped(&group.last_event, &heartbeats_text(group), screen_width)
             }
             WatchRow::Faults(group) => self.format_wrapped(&group.last_event, &faults_text(group), screen_width),
-            WatchRow::Text(text) => format!("{text}\n"),
+            WatchRow::Text(text) => Row::without_colors(format!("{text}\n")),
             // Do not wrap a message, because it may contain a path or command that the user wants to copy.
-            WatchRow::Message(text) => format!("-- {text}\n"),
+            WatchRow::Message(text) => Row::without_colors(format!("-- {text}\n")),
         }
     }
 
     /// Formats a row that may take several lines. Its continuation lines are indented past the time column.
-    fn format_wrapped(&self, event: &Event, text: &str, screen_width: usize) -> String {
+    fn format_wrapped(&self, event: &Event, text: &str, screen_width: usize) -> Row {
         let text_width = screen_width.saturating_sub(TIME_WIDTH).max(MIN_TEXT_WIDTH);
         let line_break = format!("\n{}", " ".repeat(TIME_WIDTH));
         let wrapped_text = wrap(text, text_width).join(&line_break);
@@ -157,7 +120,7 @@ impl LiveRows {
     }
 
     /// Returns the open groups and the footer, or nothing if this screen cannot redraw them.
-    fn redrawable_rows(&self, screen: Screen) -> Vec<RedrawableRow> {
+    fn redrawable_rows(&self, screen: Screen) -> Vec<Row> {
         if !screen.is_rewritable || screen.width <= TIME_WIDTH {
             return Vec::new();
         }
@@ -171,29 +134,28 @@ impl LiveRows {
         }
         if let Some(footer) = &self.footer {
             let text = truncate(&format!("-- {footer}"), screen.width);
-            rows.push(RedrawableRow { width: display_width(&text), text: text + "\n" });
+            rows.push(Row::without_colors(text + "\n"));
         }
         rows
     }
 
-    fn format_truncated(&self, event: &Event, text: &str, screen_width: usize) -> RedrawableRow {
+    fn format_truncated(&self, event: &Event, text: &str, screen_width: usize) -> Row {
         let truncated = truncate(text, screen_width - TIME_WIDTH);
-        let width = TIME_WIDTH + display_width(&truncated);
-        RedrawableRow { text: self.add_time_and_color(event, &truncated), width }
+        self.add_time_and_color(event, &truncated)
     }
 
     /// Puts the event's time before `text`, and a newline after it. Colours the result if colours are enabled.
-    fn add_time_and_color(&self, event: &Event, text: &str) -> String {
+    fn add_time_and_color(&self, event: &Event, text: &str) -> Row {
         let full_time = TimeOfDay(event.at).to_string();
         let time_without_millis = &full_time[.."12:00:07".len()];
-        let row = format!("{time_without_millis} {text}");
+        let plain = format!("{time_without_millis} {text}\n");
         if !self.colors {
-            return row + "\n";
+            return Row::without_colors(plain);
         }
 
         let mut painted = String::new();
-        paint::push_line(&mut painted, event, &row);
-        painted
+        paint::push_line(&mut painted, event, &plain);
+        Row { plain, painted }
     }
 }
 

@@ -111,7 +111,7 @@ fn choose_format(only_restarted: bool) -> Format {
 
     let colors = palette::use_colors();
     if is_terminal {
-        Format::ShortRows(Box::new(LiveRows::new(colors, None)))
+        Format::ShortRows(Box::new(LiveRows::new(colors)))
     } else {
         Format::FullLines { colors, omits_marks: false }
     }

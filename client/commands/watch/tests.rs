@@ -105,13 +105,13 @@ fn parse_lines(text: &str) -> Vec<WatchedLine> {
 
 /// Returns a renderer without colours and without a footer.
 fn plain_renderer() -> LiveRows {
-    LiveRows::new(false, None)
+    LiveRows::new(false)
 }
 
 impl LiveRows {
     fn push_and_render(&mut self, lines: &[WatchedLine], width: usize) -> String {
         lines.iter().for_each(|line| self.push(line));
-        self.render(Screen { width, is_rewritable: true })
+        self.render(Screen { width, height: Some(24), is_rewritable: true, was_suspended: false })
     }
 }
 
@@ -162,8 +162,8 @@ fn heartbeats_share_one_row_when_lines_arrive_one_by_one() {
 
 #[test]
 fn output_for_dumb_terminal_has_no_control_codes() {
-    let (mut live_rows, dumb_screen) =
-        (LiveRows::new(false, Some("footer".to_string())), Screen { width: 80, is_rewritable: false });
+    let mut live_rows = LiveRows::with_input(false, "footer".to_string());
+    let dumb_screen = Screen { width: 80, height: Some(24), is_rewritable: false, was_suspended: false };
     let mut output = String::new();
     for line in parse_lines(SAMPLE_LOG) {
         live_rows.push(&line);
@@ -183,7 +183,7 @@ fn output_for_dumb_terminal_has_no_control_codes() {
 #[test]
 fn possibly_wrapped_rows_are_not_redrawn() {
     let use_colours = true;
-    let (mut live_rows, mut output) = (LiveRows::new(use_colours, None), String::new());
+    let (mut live_rows, mut output) = (LiveRows::new(use_colours), String::new());
     let heartbeat = |second| {
         format!("12:00:0{second}.000 node_1 t1  LEADER    HEARTBEAT  sent to node_2, node_3, node_4, node_5 #1abcd")
     };

@@ -13,6 +13,19 @@ fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
 }
 
+/// Runs the shell command `setup`, and then `client cluster` with one node. Its temporary files go to `dir`. Returns the
+/// terminal and the node's address.
+fn start_cluster(setup: &str, dir: &TempDir) -> (Terminal, String) {
+    let port = find_free_port_range(2);
+    let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];
+    let arguments =
+        ["cluster", "1", &ports[0], &ports[1], "--election-timeout-ms=300-600", "--heartbeat-interval-ms=100"];
+
+    let setup = format!("stty cols 80 rows 24; {setup}");
+    let terminal = Terminal::start_with_paths(&setup, &[("TMPDIR", dir.path())], &arguments);
+    (terminal, format!("127.0.0.1:{port}"))
+}
+
 /// `watch` must show a node's output from its START line on, both if the node starts late and if it restarts. It must
 /// also merge consecutive heartbeats into one row, such as `HEARTBEAT 23 in 44 s`.
 #[test]
@@ -126,6 +139,35 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     // Accept exit code 3 (incomplete output) too. The client was killed, so the file may contain an event of one node
     // but lack the event of another node that caused it.
     assert!(report.contains("3 nodes") && matches!(output.status.code(), Some(0 | 3)), "{output:?}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn cluster_keeps_half_typed_command_visible() {
+    let dir = TempDir::new();
+    let (mut terminal, address) = start_cluster(r#"until [ -e "$TMPDIR/typed" ]; do sleep 0.05; done"#, &dir);
+
+    // Type before the client starts, so that the echo cannot appear in the middle of an update of the screen.
+    terminal.type_keys("sto");
+    terminal.wait_for_row(0, &["sto"]);
+    fs::write(dir.path().join("typed"), "").unwrap();
+    terminal.wait_for_row(0, &[" COMMIT "]);
+
+    // The rows of these strings do not fit on one screen.
+    let strings = (1..=30).map(|number| format!("héllo {number}"));
+    let append = clean_command(binary_path("client")).args(["--cluster", &address, "append"]).args(strings).output();
+    assert!(append.unwrap().status.success());
+    terminal.wait_for_row(0, &[" COMMIT ", "héllo 30"]);
+
+    terminal.wait_until("the typed text below the footer", |rows| {
+        let [.., footer, input] = rows else { return None };
+        (footer.starts_with("-- page: ") && input == "sto").then_some(())
+    });
+    terminal.type_keys("p 1\n");
+    terminal.wait_for_row(0, &["-- node_1 is stopped"]);
+
+    terminal.type_keys("quit\n");
+    terminal.wait_for_exit();
 }
 
 /// Imitates Ctrl-Z and `fg`. `watch` normally redraws its last row, but must not overwrite text that the shell printed

@@ -10,6 +10,9 @@ pub mod browser;
 pub mod checker;
 pub mod client_harness;
 mod connection;
+#[cfg(unix)] // only `terminal` uses it
+#[path = "../../test_util/emulator.rs"]
+mod emulator;
 mod kill_on_drop;
 mod late_lines;
 #[cfg(target_os = "linux")]

@@ -5,10 +5,10 @@
 use std::io::{Read, Write};
 use std::path::Path;
 use std::process::Stdio;
-use std::str::Chars;
 use std::sync::{Arc, Mutex};
 use std::thread;
 
+use super::emulator::Emulator;
 use super::prerequisites::require_program;
 use super::{KillOnDrop, TEST_TIMEOUT, binary_path, clean_command, poll, wait_until};
 
@@ -34,8 +34,6 @@ script = setup + '\nexec "$@"'
 script_name = 'sh'
 pty.spawn(['sh', '-c', script, script_name] + program, read)
 "#;
-
-const ESCAPE: char = '\x1b';
 
 pub struct Terminal {
     child: KillOnDrop,
@@ -87,27 +85,11 @@ impl Terminal {
         String::from_utf8_lossy(&self.output.lock().unwrap()).into_owned()
     }
 
-    /// Returns the rows of the screen, including the scrollback. Only escape codes that move the cursor or erase text
-    /// are allowed. Any other code fails the test, because it could leave the user's terminal in a changed state.
+    /// Returns what a screen with 80 columns and 24 rows shows, including its scrollback. See [`Emulator::rows`].
     pub fn rows(&self) -> Vec<String> {
-        let output = self.raw_output();
-        let mut screen = Screen { rows: vec![String::new()], cursor_row: 0, saved_row: 0 };
-
-        let mut rest = output.chars();
-        while let Some(character) = rest.next() {
-            if character != ESCAPE {
-                screen.print(character);
-                continue;
-            }
-
-            let Some(code) = read_escape_code(&mut rest) else { break };
-            if screen.apply_escape_code(&code).is_err() {
-                panic!("unexpected escape code {code:?} in {output:?}");
-            }
-        }
-
-        screen.rows.pop_if(|last| last.is_empty());
-        screen.rows
+        let mut emulator = Emulator::new(80, 24);
+        emulator.write(&self.raw_output());
+        emulator.rows()
     }
 
     /// Polls the rows until `find_in_rows` returns a value.
@@ -130,61 +112,4 @@ impl Terminal {
         let status = poll(TEST_TIMEOUT, || self.child.try_wait().unwrap(), Option::is_some);
         assert!(status.is_some(), "the client did not exit:\n{}", self.rows().join("\n"));
     }
-}
-
-/// The text of a terminal. The cursor's column is not tracked: text is always added at the end of the cursor's row.
-struct Screen {
-    rows: Vec<String>,
-    cursor_row: usize,
-    saved_row: usize,
-}
-
-struct UnknownCode;
-
-impl Screen {
-    fn print(&mut self, character: char) {
-        match character {
-            '\r' => {}
-            '\n' => {
-                self.cursor_row += 1;
-                if self.cursor_row >= self.rows.len() {
-                    self.rows.resize(self.cursor_row + 1, String::new());
-                }
-            }
-            _ => self.rows[self.cursor_row].push(character),
-        }
-    }
-
-    fn apply_escape_code(&mut self, code: &str) -> Result<(), UnknownCode> {
-        match code {
-            // Save or restore the cursor.
-            "7" => self.saved_row = self.cursor_row,
-            "8" => self.cursor_row = self.saved_row,
-            // Erase the row.
-            "[K" => self.rows[self.cursor_row].clear(),
-            // Erase the row, and the rest of the screen.
-            "[J" => {
-                self.rows.drain(self.cursor_row..);
-                self.rows.push(String::new());
-            }
-            // The only other known code moves the cursor up: `[3A` by three rows.
-            _ => {
-                let digits = code.trim_matches(['[', 'A']);
-                let Ok(row_count) = digits.parse::<usize>() else { return Err(UnknownCode) };
-                self.cursor_row -= row_count;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Reads the code after an [`ESCAPE`]: either `[` and everything up to and including the next letter, or a single
-/// character.
-///
-/// Returns `None` if no letter has arrived yet, because a code with `[` is then incomplete. A code such as `8` is held
-/// back too, and takes effect only when a letter follows somewhere in the output.
-fn read_escape_code(rest: &mut Chars) -> Option<String> {
-    let letter_index = rest.as_str().find(|c: char| c.is_ascii_alphabetic())?;
-    let length = if rest.as_str().starts_with('[') { letter_index + 1 } else { 1 };
-    Some(rest.take(length).collect())
 }
