@@ -11,10 +11,12 @@ use raft_lab::types::NodeId;
 use raft_lab::types::field::named_node;
 
 use crate::os::thread::start_thread;
-use crate::terminal::output::Failure;
+use crate::terminal::output::{Failure, print_stderr};
 use crate::terminal::screen::in_background;
 
 pub const HELP: &str = "commands: stop N (kill node N), start N (restart it), help, quit";
+/// The answer to [`ConsoleCommand::CtrlD`].
+pub const CTRL_D_HELP: &str = "Ctrl-D does not stop the cluster; to stop it, type quit";
 /// The maximum length of a command. The rest of a longer line is read as the next command.
 const MAX_COMMAND_BYTES: u64 = 1000;
 /// The interval between non-blocking reads of the terminal.
@@ -30,6 +32,8 @@ pub enum ConsoleCommand {
     Quit,
     /// A line that is not a command. Contains the line in quotes, for the error message.
     Invalid(String),
+    /// The user has pressed Ctrl-D on an empty line. More commands can follow.
+    CtrlD,
     /// Standard input was closed.
     Eof,
 }
@@ -47,22 +51,38 @@ fn read_commands(on_command: impl Fn(ConsoleCommand) -> bool) {
         None => Box::new(stdio::stdin()),
     };
 
-    while let Some(line) = read_line(&mut input) {
-        let wants_more = on_command(parse_command(&line));
-        if !wants_more {
+    loop {
+        let command = read_command(&mut input);
+        let has_input_ended = command == ConsoleCommand::Eof;
+        let wants_more = on_command(command);
+        if has_input_ended || !wants_more {
             return;
         }
     }
-    on_command(ConsoleCommand::Eof);
 }
 
-/// Returns `None` at the end of the input, or after a read error.
-fn read_line(input: &mut impl BufRead) -> Option<String> {
+/// Waits for the next line. A read error counts as the end of the input.
+fn read_command(input: &mut impl BufRead) -> ConsoleCommand {
     let mut line = Vec::new();
-    match input.take(MAX_COMMAND_BYTES).read_until(b'\n', &mut line) {
-        Ok(0) | Err(_) => None,
-        Ok(_) => Some(String::from_utf8_lossy(&line).into_owned()),
+    if input.take(MAX_COMMAND_BYTES).read_until(b'\n', &mut line).is_err() {
+        return ConsoleCommand::Eof;
     }
+
+    if line.is_empty() {
+        // A terminal that has been closed gives an empty read too, but no longer counts as a terminal.
+        if !io::stdin().is_terminal() {
+            return ConsoleCommand::Eof;
+        }
+        // Avoid a busy loop if the terminal is in a mode in which reads do not wait for input.
+        thread::sleep(POLL_INTERVAL);
+        return ConsoleCommand::CtrlD;
+    }
+
+    // Pressing Ctrl-D twice ends a line as Enter does, but the terminal then echoes no newline.
+    if !line.ends_with(b"\n") && io::stdin().is_terminal() && io::stderr().is_terminal() {
+        print_stderr("\n");
+    }
+    parse_command(&String::from_utf8_lossy(&line))
 }
 
 fn parse_command(line: &str) -> ConsoleCommand {

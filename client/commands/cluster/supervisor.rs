@@ -55,7 +55,7 @@ impl From<FeedItem> for SupervisorEvent {
 impl SupervisorEvent {
     fn is_typed_line(&self) -> bool {
         match self {
-            SupervisorEvent::Console(command) => *command != ConsoleCommand::Eof,
+            SupervisorEvent::Console(command) => !matches!(command, ConsoleCommand::CtrlD | ConsoleCommand::Eof),
             _ => false,
         }
     }
@@ -285,6 +285,7 @@ impl Supervisor {
                 self.output.push_message(&format!("invalid command {input}; {}", console::HELP));
             }
             ConsoleCommand::Quit => self.begin_quit(),
+            ConsoleCommand::CtrlD => self.output.push_message(console::CTRL_D_HELP),
             ConsoleCommand::Eof => self.is_console_open = false,
         }
     }

@@ -98,6 +98,7 @@ fn run_command(command: ConsoleCommand, nodes: &StudentNodes, quit_sender: &Sync
             let is_quitting = quit_sender.send(()).is_ok();
             !is_quitting
         }
+        ConsoleCommand::CtrlD => print_message(&format!("client  | {}\n", console::CTRL_D_HELP)).is_ok(),
         ConsoleCommand::Eof => false,
         ConsoleCommand::Stop(node) if nodes.network.is_running(node) => {
             nodes.processes().stop(node);

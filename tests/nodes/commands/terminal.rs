@@ -7,7 +7,9 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use crate::common::terminal::Terminal;
-use crate::common::{TempDir, TestCluster, binary_path, clean_command, find_free_port_range, send_signal};
+use crate::common::{
+    TEST_TIMEOUT, TempDir, TestCluster, binary_path, clean_command, find_free_port_range, poll, send_signal, wait_until,
+};
 
 fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
@@ -168,6 +170,53 @@ fn cluster_keeps_half_typed_command_visible() {
 
     terminal.type_keys("quit\n");
     terminal.wait_for_exit();
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn cluster_reads_commands_after_ctrl_d() {
+    let dir = TempDir::new();
+    let (mut terminal, _) = start_cluster("", &dir);
+    terminal.wait_for_row(0, &[" COMMIT "]);
+
+    terminal.type_keys("\x04");
+    terminal.wait_for_row(0, &["-- Ctrl-D does not stop the cluster; to stop it, type quit"]);
+    terminal.type_keys("stop 1\n");
+    terminal.wait_for_row(0, &["-- node_1 is stopped; to restart it, type start 1"]);
+
+    // Two more submit the text before them. That text must then leave the input line, because it no longer counts.
+    terminal.type_keys("sta\x04\x04");
+    let answer_row = terminal.wait_for_row(0, &["-- invalid command \"sta\""]);
+    terminal.wait_until("an empty input line", |rows| {
+        let has_footer_last = rows.len() > answer_row + 1 && rows[rows.len() - 1].starts_with("-- page: ");
+        (has_footer_last && rows.iter().any(|row| row == "sta")).then_some(())
+    });
+
+    terminal.type_keys("quit\n");
+    terminal.wait_for_exit();
+}
+
+/// Each read of a closed terminal returns no data, just like Ctrl-D. The client survives here, because it ignores SIGHUP,
+/// and prints to a file.
+#[test]
+#[ignore = "needs python3"]
+fn cluster_stops_reading_a_closed_terminal() {
+    let dir = TempDir::new();
+    let (mut terminal, address) = start_cluster(r#"trap '' HUP; exec > "$TMPDIR/run.log" 2>&1; echo $$"#, &dir);
+    let read_log = || fs::read_to_string(dir.path().join("run.log")).unwrap_or_default();
+    let log = wait_until("the first commit", read_log, |log| log.contains(" COMMIT "));
+    let pid = log.lines().next().unwrap();
+
+    terminal.close();
+    let crash = clean_command(binary_path("client")).args(["--cluster", &address, "fault", "1", "crash"]).output();
+
+    // Without a console and without nodes, the client exits by itself.
+    let log = poll(TEST_TIMEOUT, read_log, |log| log.contains("all nodes have exited"));
+    if !log.contains("all nodes have exited") {
+        send_signal("KILL", &[pid]);
+        panic!("the client still waits for commands: {crash:?}\n{log}");
+    }
+    assert!(!log.contains("Ctrl-D"), "{log}");
 }
 
 /// Imitates Ctrl-Z and `fg`. `watch` normally redraws its last row, but must not overwrite text that the shell printed

@@ -108,6 +108,12 @@ impl Terminal {
         skipped_rows + offset
     }
 
+    /// Closes the terminal, as a user does who closes its window.
+    pub fn close(&mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+
     pub fn wait_for_exit(&mut self) {
         let status = poll(TEST_TIMEOUT, || self.child.try_wait().unwrap(), Option::is_some);
         assert!(status.is_some(), "the client did not exit:\n{}", self.rows().join("\n"));

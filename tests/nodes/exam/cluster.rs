@@ -18,11 +18,15 @@ use raft_lab::text::random::Random;
 
 use super::{REFERENCE_NODE, Variant, apply_change, client_command, reference_node_named, variant, variants};
 use crate::common::sample::{is_full_run, random_subset, test_seed};
+use crate::common::terminal::Terminal;
 use crate::common::web::WebServer;
 use crate::common::{TEST_TIMEOUT, TempDir, free_port, wait_at_most, wait_until};
 
 /// The prefix of an output line that reports a rule violation.
 const VIOLATION_PREFIX: &str = "client  | ✗ ";
+
+/// A node that prints one line, and then does nothing.
+const IDLE_NODE: &str = "import time\nprint('idles')\ntime.sleep(3600)";
 
 /// A running `client cluster FILE.py`.
 pub struct StudentCluster {
@@ -140,6 +144,21 @@ fn restart_loads_latest_version_of_file() {
     cluster.wait_for_page_updates(&["no node is running"]);
     let output = cluster.quit();
     assert!(!output.contains(VIOLATION_PREFIX), "{output}");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn commands_are_read_after_ctrl_d() {
+    let dir = TempDir::new();
+    let file = dir.path().join("node_JaneDoe.py");
+    fs::write(&file, IDLE_NODE).unwrap();
+    let arguments = ["cluster", "--http-base", &free_port().to_string(), file.to_str().unwrap()];
+    let mut terminal = Terminal::start(&arguments);
+
+    terminal.type_keys("\x04");
+    terminal.wait_for_row(0, &["client  | Ctrl-D does not stop the cluster; to stop it, type quit"]);
+    terminal.type_keys("quit\n");
+    terminal.wait_for_exit();
 }
 
 /// Tests two exceptions: one from calling a stopped node, and one from a call with too many arguments. The traceback in
