@@ -2,17 +2,17 @@
 //! the calls between them. In the terminal, it prints the nodes' output, and reads commands such as `stop 1`.
 //!
 //! `student_nodes` implements the actions of the page. `monitor` sends the calls to the page, and reports violations of
-//! Raft's rules.
+//! Raft's rules. `printer` prints the nodes' output and the client's messages.
 
 mod monitor;
+mod printer;
 mod student_nodes;
 
 use std::path;
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{SyncSender, channel, sync_channel};
 use std::sync::{Arc, Mutex};
 
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::types::NodeId;
 
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::network::Network;
@@ -20,11 +20,13 @@ use crate::exam::student::output::OutputReader;
 use crate::exam::student::processes::{Processes, Python};
 use crate::exam::student::source::read_source;
 use crate::os::console::{self, ConsoleCommand};
+use crate::os::thread::start_thread;
 use crate::server::{self, ClusterPage};
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print, print_raw, repeat_on_terminal};
+use crate::terminal::output::Failure;
 use crate::terminal::palette;
-use student_nodes::StudentNodes;
+use printer::{Printer, print_message};
+use student_nodes::{RESTARTED, StudentNodes};
 
 /// Starts the page, the nodes and the console, and returns when the user quits.
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
@@ -37,24 +39,28 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
 
     // A message on this channel makes the client quit.
     let (quit_sender, quit_receiver) = sync_channel(1);
+    let printer = Printer { use_colours, quit_sender: quit_sender.clone() };
+    let line_printer = printer.clone();
+    let output_reader = OutputReader::new(Box::new(move |node, line| line_printer.node_line(node, line)));
+
+    let (exit_sender, exit_receiver) = channel();
     let network = Network::open()?;
-    let output_reader = printing_output_reader(use_colours, quit_sender.clone());
-    let processes = Processes::new(&python, path.clone(), &network, &Arc::new(output_reader))?;
-    let nodes = StudentNodes { network, processes: Arc::new(Mutex::new(processes)) };
+    let processes = Processes::new(&python, path.clone(), &network, &Arc::new(output_reader), exit_sender)?;
+    let nodes = StudentNodes { network, processes: Arc::new(Mutex::new(processes)), printer };
 
     let page = serve_page(&nodes, arguments)?;
-
-    let commands = "stop 1 (kill node 1), start 1 (reload the file and restart it), quit";
-    let help = format!(
-        "client  | commands to type here: {commands}\n\
-         client  | the page of this run, for a browser: {}\n",
-        page.address
-    );
+    let help = help_text(&page);
     let version = &python.version;
-    let first_line = format!("client  | Python {version} runs {file} unchanged, as three nodes, with your permissions");
-    print_message(&format!("{first_line}\n{help}"))?;
+    print_message(&format!("Python {version} runs {file} unchanged, as three nodes, with your permissions\n{help}"))?;
 
-    nodes.start(&ALL_NODES)?;
+    nodes.processes().start(&ALL_NODES, &[])?;
+    let nodes_for_exits = nodes.clone();
+    start_thread("exits", move || {
+        for exit in exit_receiver {
+            nodes_for_exits.report_exit(&exit);
+        }
+    })?;
+
     let nodes_for_console = nodes.clone();
     console::listen(move |command| run_command(command, &nodes_for_console, &quit_sender, &help))?;
 
@@ -66,29 +72,19 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
 fn serve_page(nodes: &StudentNodes, arguments: &Arguments) -> Result<ClusterPage, Failure> {
     let cluster = Cluster::of_size(3).map_err(Failure::Usage)?;
     let nodes_for_start_button = nodes.clone();
-    let start_node = Box::new(move |node| match nodes_for_start_button.start(&[node]) {
-        Ok(()) => Ok("restarted with the current version of the file".to_string()),
+    let start_node = Box::new(move |node| match nodes_for_start_button.restart(&[node]) {
+        Ok(()) => Ok(RESTARTED.to_string()),
         Err(error) => Err(error.message().to_string()),
     });
     server::serve_cluster(&cluster, arguments, start_node, Box::new(nodes.clone()))
 }
 
-/// Returns a reader that prints each line of a node's output after the node's name. If printing fails, for example on a
-/// closed pipe, the client quits.
-fn printing_output_reader(use_colours: bool, quit_sender: SyncSender<()>) -> OutputReader {
-    OutputReader::new(Box::new(move |node: NodeId, line: Option<&str>| {
-        let prefix = format!("{node}  |");
-        let prefix = if use_colours { palette::paint(node, &prefix) } else { prefix };
-        let text = match line {
-            Some(line) => format!("{prefix} {line}\n"),
-            // The node's output has ended.
-            None => format!("client  | {node} has exited; type start {} to reload the file and restart it\n", node.0),
-        };
-
-        if print_raw(&text).is_err() {
-            let _ = quit_sender.try_send(());
-        }
-    }))
+fn help_text(page: &ClusterPage) -> String {
+    format!(
+        "commands to type here: stop 1 (kill node 1), start 1 (reload the file and restart it), quit\n\
+         the page of this run, for a browser: {}",
+        page.address
+    )
 }
 
 /// Runs a command that the user has typed. Returns true to keep reading commands, and false to stop.
@@ -98,22 +94,16 @@ fn run_command(command: ConsoleCommand, nodes: &StudentNodes, quit_sender: &Sync
             let is_quitting = quit_sender.send(()).is_ok();
             !is_quitting
         }
-        ConsoleCommand::CtrlD => print_message(&format!("client  | {}\n", console::CTRL_D_HELP)).is_ok(),
+        ConsoleCommand::CtrlD => print_message(console::CTRL_D_HELP).is_ok(),
         ConsoleCommand::Eof => false,
         ConsoleCommand::Stop(node) if nodes.network.is_running(node) => {
             nodes.processes().stop(node);
             true
         }
-        ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match nodes.start(&[node]) {
+        ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match nodes.restart(&[node]) {
             Ok(()) => true,
-            Err(error) => print_message(&format!("client  | {}\n", error.message())).is_ok(),
+            Err(error) => print_message(error.message()).is_ok(),
         },
         _ => print_message(help).is_ok(),
     }
-}
-
-/// Prints a message that the user must see. If only standard error is a terminal, the message appears there too.
-fn print_message(text: &str) -> Result<(), Failure> {
-    repeat_on_terminal(text);
-    print(text)
 }

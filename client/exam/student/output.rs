@@ -35,9 +35,8 @@ pub fn first_line_len(output: &[u8]) -> Option<usize> {
     Some(MAX_LINE_BYTES - partial_char_len)
 }
 
-/// A callback for each line that a node prints. It is not called for traceback frames in Python's standard library. It
-/// is called with `None` at the end of the output.
-pub type LineHandler = Box<dyn Fn(NodeId, Option<&str>) + Send + Sync>;
+/// A callback for each line that a node prints. It is not called for traceback frames in Python's standard library.
+pub type LineHandler = Box<dyn Fn(NodeId, &str) + Send + Sync>;
 
 pub struct OutputReader {
     handler: LineHandler,
@@ -61,7 +60,6 @@ impl OutputReader {
             // Read up to the next newline, but at most `room` bytes. A read error is treated as the end of the output.
             let _ = source.by_ref().take(room as u64).read_until(b'\n', &mut pending);
             if pending.is_empty() {
-                (self.handler)(node, None);
                 return;
             }
 
@@ -79,7 +77,7 @@ impl OutputReader {
         // Escape control characters, so that they cannot affect the terminal.
         let escaped = plain(text);
         if kind != LineKind::LibraryFrame {
-            (self.handler)(node, Some(&escaped));
+            (self.handler)(node, &escaped);
         }
         *unpoisoned(self.last_line.lock()) = escaped;
 
@@ -110,10 +108,10 @@ mod tests {
         for (end, shown_end) in [("\n".as_bytes(), ""), (b"", ""), (cut_character, "\u{fffd}")] {
             let (sender, parts) = channel();
             let reader = OutputReader::new(Box::new(move |_, part| {
-                let _ = sender.send(part.map(str::to_owned));
+                let _ = sender.send(part.to_owned());
             }));
             reader.read(NodeId(1), line.as_bytes().chain(end), "copy.py", "node.py", &network);
-            let parts: Vec<String> = parts.try_iter().flatten().collect();
+            let parts: Vec<String> = parts.try_iter().collect();
             assert_eq!(parts, ["語".repeat(666), "語".repeat(334) + shown_end]);
         }
     }

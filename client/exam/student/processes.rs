@@ -12,6 +12,7 @@ use std::io::{Write, pipe};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -79,12 +80,19 @@ impl Python {
     }
 }
 
+/// Reports that the output of a process of `node` has ended, which counts as the exit of that process.
+pub struct ProcessExit {
+    pub node: NodeId,
+    pid: u32,
+}
+
 pub struct Processes {
     python: Arc<Python>,
     /// The absolute path of the student's original file.
     file: PathBuf,
     network: Arc<Network>,
     output: Arc<OutputReader>,
+    exit_sender: Sender<ProcessExit>,
     running: BTreeMap<NodeId, Child>,
     temp_dir: TempDir,
 }
@@ -95,6 +103,7 @@ impl Processes {
         file: PathBuf,
         network: &Arc<Network>,
         output: &Arc<OutputReader>,
+        exit_sender: Sender<ProcessExit>,
     ) -> Result<Processes, Failure> {
         let temp_dir = TempDir::new()?;
         for (name, text) in [("sitecustomize.py", SITECUSTOMIZE_PY), ("lab_network.py", LAB_NETWORK_PY)] {
@@ -107,6 +116,7 @@ impl Processes {
             file,
             network: network.clone(),
             output: output.clone(),
+            exit_sender,
             running: BTreeMap::new(),
             temp_dir,
         })
@@ -178,13 +188,19 @@ impl Processes {
 
         self.network.history().nodes.insert(node, NodeState::Starting);
         let child = command.spawn().map_err(start_error)?;
+        let pid = child.id();
         self.running.insert(node, child);
 
         let network = self.network.clone();
         let output = self.output.clone();
+        let exit_sender = self.exit_sender.clone();
         let copy_path = file_copy.display().to_string();
         let original_path = self.file.display().to_string();
-        start_thread("output", move || output.read(node, pipe_reader, &copy_path, &original_path, &network))?;
+        start_thread("output", move || {
+            output.read(node, pipe_reader, &copy_path, &original_path, &network);
+            // Ignore a send error, which means that this program is exiting.
+            let _ = exit_sender.send(ProcessExit { node, pid });
+        })?;
         Ok(())
     }
 
@@ -246,6 +262,11 @@ impl Processes {
         let mut shell = command.spawn().map_err(|error| spawn_error("sh", &error))?;
         start_thread("pause", move || shell.wait())?;
         Ok(())
+    }
+
+    /// Returns whether the node has been restarted, so that it has a newer process than the one that has exited.
+    pub fn is_replaced(&self, exit: &ProcessExit) -> bool {
+        self.running.get(&exit.node).is_some_and(|child| child.id() != exit.pid)
     }
 
     fn has_exited(&mut self, node: NodeId) -> bool {

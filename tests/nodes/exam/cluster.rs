@@ -148,6 +148,33 @@ fn restart_loads_latest_version_of_file() {
 
 #[test]
 #[ignore = "needs python3"]
+fn only_a_node_that_stays_stopped_is_reported_as_exited() {
+    let mut cluster = StudentCluster::spawn(IDLE_NODE, &[]);
+    cluster.wait_for_lines(3, "| idles");
+
+    // The console, the page's start button and a split vote all replace running processes.
+    cluster.send_command("start 1");
+    cluster.wait_for_lines(1, "client  | node_1 restarted");
+    cluster.web.post(1, "/admin/start", r#"{"node":"2"}"#).expect_status(200);
+    cluster.wait_for_lines(1, "client  | node_2 restarted");
+    cluster.web.post(1, "/admin/split-vote", "{}").expect_status(200);
+    cluster.wait_for_lines(5, " restarted with the current version of the file");
+
+    cluster.send_command("stop 3");
+    cluster.wait_for_lines(1, "client  | node_3 has exited; type start 3");
+
+    // Without the file, a restart fails after it has stopped the old process.
+    fs::remove_file(&cluster.file).unwrap();
+    cluster.send_command("start 1");
+    cluster.wait_for_lines(1, "client  | node_1 has exited; type start 1");
+
+    let output = cluster.quit();
+    assert_eq!(output.matches(" has exited").count(), 2, "{output}");
+    assert_eq!(output.matches(" restarted").count(), 5, "{output}");
+}
+
+#[test]
+#[ignore = "needs python3"]
 fn commands_are_read_after_ctrl_d() {
     let dir = TempDir::new();
     let file = dir.path().join("node_JaneDoe.py");
