@@ -175,6 +175,14 @@ fn only_a_node_that_stays_stopped_is_reported_as_exited() {
 
 #[test]
 #[ignore = "needs python3"]
+fn first_lines_say_how_to_append() {
+    let output = StudentCluster::spawn(IDLE_NODE, &[]).quit();
+    let first_lines = Vec::from_iter(output.lines().take_while(|line| line.starts_with("client  | ")));
+    assert!(first_lines.iter().any(|line| line.contains("append strings on the page")), "{output}");
+}
+
+#[test]
+#[ignore = "needs python3"]
 fn commands_are_read_after_ctrl_d() {
     let dir = TempDir::new();
     let file = dir.path().join("node_JaneDoe.py");
