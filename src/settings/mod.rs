@@ -35,7 +35,7 @@ use crate::types::field::named_node;
 #[doc(hidden)]
 pub use raw::MAX_VALUE_BYTES;
 #[doc(hidden)]
-pub use table::{help, variables};
+pub use table::{help, variable_of, variables};
 
 /// The allowed election timeouts, in milliseconds. Below the minimum, ordinary scheduling delays would cause timeouts.
 /// Values above the maximum have no practical use.

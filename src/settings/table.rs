@@ -113,6 +113,13 @@ pub fn variables() -> impl Iterator<Item = &'static str> {
     SETTINGS.iter().map(|setting| setting.variable)
 }
 
+/// Returns the name of the environment variable that holds the same setting as `flag`, if a node has that flag.
+#[doc(hidden)]
+pub fn variable_of(flag: &str) -> Option<&'static str> {
+    let setting = SETTINGS.iter().find(|setting| setting.flag == flag)?;
+    Some(setting.variable)
+}
+
 /// The only setting without a row in the table: it takes no value, and has no environment variable.
 pub(super) const STOP_WITH_STDIN: &str = "--stop-with-stdin";
 

@@ -143,6 +143,59 @@ fn each_setting_in_the_manual_works_with_client_cluster() {
     }
 }
 
+/// Runs a cluster of one node with these `variables` and `flags`, quits it at once, and returns its output.
+fn start_and_quit(variables: &[(&str, &str)], flags: &[&str]) -> Output {
+    let dir = TempDir::new();
+    let mut command = client_command(&["cluster", "1", "--base-port", &free_port().to_string()]);
+    command.args(flags).current_dir(dir.path()).envs(variables.iter().copied());
+    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+
+    // Ignore a write error, which means that the client has rejected a setting.
+    let _ = child.stdin.take().unwrap().write_all(b"quit\n");
+    child.wait_with_output().unwrap()
+}
+
+#[test]
+fn each_ignored_variable_gets_one_warning_with_its_option() {
+    let settings = [
+        ("DATA_DIR", "Zoë's data", "--data-dir"),
+        ("ELECTION_TIMEOUT_MS", "300-600", "--election-timeout-ms"),
+        ("HEARTBEAT_INTERVAL_MS", "100", "--heartbeat-interval-ms"),
+        ("PRE_VOTE", "off", "--pre-vote"),
+        ("SNAPSHOT_LOG_BYTES", "1000", "--snapshot-log-bytes"),
+        ("MARKS", "off", "--marks"),
+        ("FAULTS", "off", "--faults"),
+        ("COLOR", "never", "--color"),
+    ];
+    let variables = settings.map(|(variable, value, _)| (variable, value));
+    let warnings = settings.map(|(variable, _, flag)| {
+        format!("warning: the variable {variable} is ignored; use the option {flag} instead\n")
+    });
+
+    let output = start_and_quit(&variables, &[]);
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(String::from_utf8_lossy(&output.stderr), warnings.concat());
+
+    let flags = settings.map(|(_, value, flag)| [flag, value]);
+    let output = start_and_quit(&variables, flags.as_flattened());
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
+
+#[test]
+fn ignored_variable_is_named_before_the_error_that_it_causes() {
+    let output = start_and_quit(&[("HEARTBEAT_INTERVAL_MS", "100")], &["--election-timeout-ms=300-600"]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.starts_with("warning: the variable HEARTBEAT_INTERVAL_MS is ignored"), "{stderr}");
+    assert!(stderr.contains("2000 ms is too long"), "{stderr}");
+}
+
+#[test]
+fn variable_gets_no_warning_if_it_is_empty_obeyed_or_set_by_the_image() {
+    assert!(include_str!("../../../Dockerfile").contains("ENV DATA_DIR=/data "));
+    let output = start_and_quit(&[("PRE_VOTE", ""), ("CLUSTER_SIZE", "1"), ("DATA_DIR", "/data")], &[]);
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
+
 #[test]
 fn cluster_serves_clients_and_runs_console_commands() {
     let mut cluster = ClusterProcess::start(3);
