@@ -22,7 +22,8 @@ pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>, log
 
     lines.extend(example_commands(config));
     lines.push(format!("more commands: {}", more_commands(config).join(", ")));
-    lines.push("commands to type here: stop 1, start 1, help. Ctrl-C stops the cluster".to_string());
+    lines.push("commands to type here: stop 1, start 1, help. To stop the cluster, type quit".to_string());
+    lines.push("Ctrl-C stops the cluster too, but can lose the last lines of the log output".to_string());
 
     match page {
         Ok(page) => lines.push(format!("the page of this run, for a browser: {}", page.address)),

@@ -197,6 +197,13 @@ fn variable_gets_no_warning_if_it_is_empty_obeyed_or_set_by_the_image() {
 }
 
 #[test]
+fn first_lines_recommend_quit_instead_of_ctrl_c() {
+    let stdout = String::from_utf8(start_and_quit(&[], &[]).stdout).unwrap();
+    assert!(stdout.contains("To stop the cluster, type quit\n"), "{stdout}");
+    assert!(stdout.contains("Ctrl-C stops the cluster too, but can lose the last lines"), "{stdout}");
+}
+
+#[test]
 fn cluster_serves_clients_and_runs_console_commands() {
     let mut cluster = ClusterProcess::start(3);
     let election_line = cluster.wait_for_line(&["candidate -> leader"]);
