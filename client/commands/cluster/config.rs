@@ -30,6 +30,8 @@ pub struct ClusterConfig {
     /// Has one subdirectory per node. Without `--data-dir`, the path is empty until the caller replaces it with a
     /// temporary directory.
     pub data_dir: PathBuf,
+    /// True without `--data-dir`.
+    pub is_data_dir_temporary: bool,
     /// The command-line flags that all nodes have in common.
     node_flags: Vec<String>,
     /// Whether the nodes accept fault injection commands.
@@ -50,13 +52,15 @@ impl ClusterConfig {
         let marks = arguments.value("--marks").unwrap_or("on");
         let shows_marks = parse_on_off(marks).map_err(|error| Failure::Usage(format!("--marks: {error}")))?;
         let data_dir = arguments.value("--data-dir").map(PathBuf::from).unwrap_or_default();
+        let is_data_dir_temporary = !arguments.has("--data-dir");
         let node_flags = collect_node_flags(arguments);
 
         // Validate the nodes' settings here, so that an error is reported once instead of by every node.
         let first_node_arguments = local_node::node_arguments(&cluster, NodeId(1), &data_dir, &node_flags);
         let node_settings = local_node::parse_node_settings("cluster", &first_node_arguments)?;
 
-        Ok(ClusterConfig { cluster, data_dir, node_flags, allows_faults: node_settings.faults, colors, shows_marks })
+        let allows_faults = node_settings.faults;
+        Ok(ClusterConfig { cluster, data_dir, is_data_dir_temporary, node_flags, allows_faults, colors, shows_marks })
     }
 
     /// Returns the command-line arguments of the process for `node`.

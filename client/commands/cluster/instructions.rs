@@ -16,6 +16,10 @@ use crate::terminal::shell;
 /// which the nodes' full log output is saved, if there is one.
 pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>, log_file: Option<&Path>) -> String {
     let mut lines = vec![format!("data in {}", config.data_dir.display())];
+    if config.is_data_dir_temporary {
+        lines.push("this directory is temporary, and is deleted on exit, except after an error".to_string());
+        lines.push("to use a permanent directory, start the cluster with --data-dir DIR".to_string());
+    }
     if let Some(log_file) = log_file {
         lines.push(format!("full log output, for client verify, in {}", log_file.display()));
     }

@@ -4,6 +4,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 use std::process::{ChildStdin, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
@@ -201,6 +202,18 @@ fn first_lines_recommend_quit_instead_of_ctrl_c() {
     let stdout = String::from_utf8(start_and_quit(&[], &[]).stdout).unwrap();
     assert!(stdout.contains("To stop the cluster, type quit\n"), "{stdout}");
     assert!(stdout.contains("Ctrl-C stops the cluster too, but can lose the last lines"), "{stdout}");
+}
+
+#[test]
+fn first_lines_say_that_only_a_temporary_directory_is_deleted() {
+    let stdout = String::from_utf8(start_and_quit(&[], &[]).stdout).unwrap();
+    let (_, rest) = stdout.split_once("client  | data in ").unwrap();
+    let [data_dir, next_line, ..] = Vec::from_iter(rest.lines())[..] else { panic!("{stdout}") };
+    assert!(next_line.contains("is deleted on exit"), "{stdout}");
+    assert!(Path::new(data_dir).parent().unwrap().is_dir() && !Path::new(data_dir).exists(), "{stdout}");
+
+    let stdout = String::from_utf8(start_and_quit(&[], &["--data-dir", "Zoë's data"]).stdout).unwrap();
+    assert!(stdout.contains("client  | data in Zoë's data\n") && !stdout.contains("deleted"), "{stdout}");
 }
 
 #[test]
