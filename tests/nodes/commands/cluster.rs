@@ -3,16 +3,14 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::net::TcpStream;
 use std::process::{ChildStdin, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::client_harness::assert_failure;
 use crate::common::{
-    KillOnDrop, TempDir, binary_path, clean_command, copy_dir, find_free_port_range, free_port, manual, temp_dir_env,
+    KillOnDrop, TempDir, binary_path, clean_command, find_free_port_range, free_port, manual, temp_dir_env,
     wait_at_most,
 };
 #[cfg(target_os = "linux")]
@@ -32,7 +30,7 @@ struct ClusterProcess {
     data_dir: TempDir,
 }
 
-fn client_command(arguments: &[&str]) -> Command {
+pub fn client_command(arguments: &[&str]) -> Command {
     let mut command = clean_command(binary_path("client"));
     command.args(arguments).stdin(Stdio::null());
     command
@@ -142,78 +140,6 @@ fn each_setting_in_the_manual_works_with_client_cluster() {
         let option = row.split('`').nth(3).unwrap();
         assert!(help.contains(option) || row.contains("`client cluster "), "`client cluster` has no option {option}");
     }
-}
-
-/// Runs a cluster of one node with these `variables` and `flags`, quits it at once, and returns its output.
-fn start_and_quit(variables: &[(&str, &str)], flags: &[&str]) -> Output {
-    let dir = TempDir::new();
-    let mut command = client_command(&["cluster", "1", "--base-port", &free_port().to_string()]);
-    command.args(flags).current_dir(dir.path()).envs(variables.iter().copied());
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-
-    // Ignore a write error, which means that the client has rejected a setting.
-    let _ = child.stdin.take().unwrap().write_all(b"quit\n");
-    child.wait_with_output().unwrap()
-}
-
-#[test]
-fn each_ignored_variable_gets_one_warning_with_its_option() {
-    let settings = [
-        ("DATA_DIR", "Zoë's data", "--data-dir"),
-        ("ELECTION_TIMEOUT_MS", "300-600", "--election-timeout-ms"),
-        ("HEARTBEAT_INTERVAL_MS", "100", "--heartbeat-interval-ms"),
-        ("PRE_VOTE", "off", "--pre-vote"),
-        ("SNAPSHOT_LOG_BYTES", "1000", "--snapshot-log-bytes"),
-        ("MARKS", "off", "--marks"),
-        ("FAULTS", "off", "--faults"),
-        ("COLOR", "never", "--color"),
-    ];
-    let variables = settings.map(|(variable, value, _)| (variable, value));
-    let warnings = settings.map(|(variable, _, flag)| {
-        format!("warning: the variable {variable} is ignored; use the option {flag} instead\n")
-    });
-
-    let output = start_and_quit(&variables, &[]);
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(String::from_utf8_lossy(&output.stderr), warnings.concat());
-
-    let flags = settings.map(|(_, value, flag)| [flag, value]);
-    let output = start_and_quit(&variables, flags.as_flattened());
-    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-}
-
-#[test]
-fn ignored_variable_is_named_before_the_error_that_it_causes() {
-    let output = start_and_quit(&[("HEARTBEAT_INTERVAL_MS", "100")], &["--election-timeout-ms=300-600"]);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.starts_with("warning: the variable HEARTBEAT_INTERVAL_MS is ignored"), "{stderr}");
-    assert!(stderr.contains("2000 ms is too long"), "{stderr}");
-}
-
-#[test]
-fn variable_gets_no_warning_if_it_is_empty_obeyed_or_set_by_the_image() {
-    assert!(include_str!("../../../Dockerfile").contains("ENV DATA_DIR=/data "));
-    let output = start_and_quit(&[("PRE_VOTE", ""), ("CLUSTER_SIZE", "1"), ("DATA_DIR", "/data")], &[]);
-    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
-}
-
-#[test]
-fn first_lines_recommend_quit_instead_of_ctrl_c() {
-    let stdout = String::from_utf8(start_and_quit(&[], &[]).stdout).unwrap();
-    assert!(stdout.contains("To stop the cluster, type quit\n"), "{stdout}");
-    assert!(stdout.contains("Ctrl-C stops the cluster too, but can lose the last lines"), "{stdout}");
-}
-
-#[test]
-fn first_lines_say_that_only_a_temporary_directory_is_deleted() {
-    let stdout = String::from_utf8(start_and_quit(&[], &[]).stdout).unwrap();
-    let (_, rest) = stdout.split_once("client  | data in ").unwrap();
-    let [data_dir, next_line, ..] = Vec::from_iter(rest.lines())[..] else { panic!("{stdout}") };
-    assert!(next_line.contains("is deleted on exit"), "{stdout}");
-    assert!(Path::new(data_dir).parent().unwrap().is_dir() && !Path::new(data_dir).exists(), "{stdout}");
-
-    let stdout = String::from_utf8(start_and_quit(&[], &["--data-dir", "Zoë's data"]).stdout).unwrap();
-    assert!(stdout.contains("client  | data in Zoë's data\n") && !stdout.contains("deleted"), "{stdout}");
 }
 
 #[test]
@@ -326,72 +252,6 @@ fn cluster_exits_successfully_when_stdout_is_closed() {
     // yet. The first output line ends with the node's process id.
     #[cfg(target_os = "linux")]
     wait_for_pids_to_exit(&[first_line.trim().rsplit(' ').next().unwrap().to_string()]);
-}
-
-#[test]
-fn node_port_in_use_is_reported_before_nodes_start() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let output = client_command(&["cluster", "1", "--base-port", &port.to_string()]).output().unwrap();
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{stderr}");
-    assert!(
-        stderr.contains(&format!("node_1 cannot listen on 127.0.0.1:{port}")) && stderr.contains("--base-port"),
-        "{stderr}"
-    );
-    assert!(output.stdout.is_empty());
-}
-
-#[test]
-fn data_of_another_cluster_size_is_refused_before_nodes_start() {
-    for release in ["98df1f8", "b15ca80"] {
-        let data_dir = TempDir::new();
-        for node in ["node_1", "node_2", "node_3"] {
-            let released = format!("{}/tests/released/{release}/snapshots/{node}", env!("CARGO_MANIFEST_DIR"));
-            copy_dir(released.as_ref(), &data_dir.path().join(node));
-        }
-        for size in ["5", "1"] {
-            let mut command = client_command(&["cluster", size, "--base-port", &find_free_port_range(5).to_string()]);
-            let mut child = command
-                .arg("--data-dir")
-                .arg(data_dir.path())
-                .stdin(Stdio::piped())
-                .stderr(Stdio::piped())
-                .stdout(Stdio::null())
-                .spawn()
-                .unwrap();
-            // This ends the cluster if it has started by mistake.
-            let _ = child.stdin.take().unwrap().write_all(b"quit\n");
-            let parts = [&*format!("a cluster of size 3, not {size}; "), "Run `client cluster 3` with this directory"];
-            assert_failure(&child.wait_with_output().unwrap(), 1, &parts);
-            assert_eq!(fs::read_dir(data_dir.path()).unwrap().count(), 3);
-        }
-    }
-}
-
-#[test]
-fn new_cluster_in_a_directory_with_other_files_is_announced() {
-    let dir = TempDir::new();
-    let stderr_with_data_dir = |data_dir: &str| {
-        let mut command = client_command(&["cluster", "1", "--base-port", &free_port().to_string()]);
-        command.arg("--data-dir").arg(dir.path().join(data_dir));
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-        assert!(lines.any(|line| line.contains(" START ")), "the node must start in {data_dir}");
-
-        child.stdin.take().unwrap().write_all(b"quit\n").unwrap();
-        lines.for_each(drop);
-        String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap()
-    };
-
-    // The first start creates the data, and the second finds it.
-    for _ in 0..2 {
-        assert_eq!(stderr_with_data_dir("Zoë's copy/data"), "");
-    }
-    for wrong_level in ["Zoë's copy", "Zoë's copy/data/node_1"] {
-        let stderr = stderr_with_data_dir(wrong_level);
-        assert!(stderr.contains("so expect a new, empty cluster"), "{wrong_level}: {stderr}");
-    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod broken_rules;
 mod client_with_mocks;
 mod closed_output;
 mod cluster;
+mod cluster_startup;
 mod columns;
 mod fault;
 mod keys;
