@@ -5,10 +5,10 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::PathBuf;
 
-use raft_lab::program::read_cluster_size;
+use raft_lab::program::{read_cluster_size, would_start_empty};
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::settings::parse_on_off;
-use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
+use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId, majority};
 
 use crate::local_node;
 use crate::net::status::loopback_cluster;
@@ -99,7 +99,7 @@ impl ClusterConfig {
         }
 
         // The user may have meant existing data, one level above or below this directory.
-        if stored_size.is_none() && !self.is_data_dir_empty() {
+        if stored_size.is_none() && !self.is_data_dir_empty() && self.would_majority_start_empty() {
             print_stderr(format_args!(
                 "warning: {dir} is not empty, but has no readable log in node_1, node_2, …, so expect a new, empty \
                  cluster. Existing data must be directly in those subdirectories\n"
@@ -117,6 +117,13 @@ impl ClusterConfig {
     pub fn is_data_dir_empty(&self) -> bool {
         let Ok(mut entries) = self.data_dir.read_dir() else { return true };
         entries.next().is_none()
+    }
+
+    /// Such a majority can form a new cluster. A node with a corrupt log does not count, because it exits with an error.
+    fn would_majority_start_empty(&self) -> bool {
+        let node_dirs = self.cluster.members().map(|(node, _)| self.data_dir.join(node.to_string()));
+        let empty_count = node_dirs.filter(|node_dir| would_start_empty(node_dir)).count();
+        empty_count >= majority(self.cluster.size() as usize)
     }
 
     /// Returns the size of the cluster that has used the data directory before, if any node's files show it.

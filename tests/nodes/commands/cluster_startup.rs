@@ -1,7 +1,7 @@
 //! Tests what `client cluster` checks and prints when it starts: errors, warnings, and the instructions for the user.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Output, Stdio};
@@ -10,16 +10,27 @@ use super::cluster::client_command;
 use crate::common::client_harness::assert_failure;
 use crate::common::{TempDir, copy_dir, find_free_port_range, free_port};
 
-/// Runs a cluster of one node with these `variables` and `flags`, quits it at once, and returns its output.
-fn start_and_quit(variables: &[(&str, &str)], flags: &[&str]) -> Output {
+/// Runs a cluster of `size` nodes with these `variables` and `flags`, quits it as soon as each node has
+/// started or failed, and returns its output.
+fn start_and_quit(size: usize, variables: &[(&str, &str)], flags: &[&str]) -> Output {
     let dir = TempDir::new();
-    let mut command = client_command(&["cluster", "1", "--base-port", &free_port().to_string()]);
+    let base_port = find_free_port_range(size).to_string();
+    let mut command = client_command(&["cluster", &size.to_string(), "--base-port", &base_port]);
     command.args(flags).current_dir(dir.path()).envs(variables.iter().copied());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
 
-    // Ignore a write error, which means that the client has rejected a setting.
+    let mut reader = BufReader::new(child.stdout.take().unwrap());
+    let mut stdout = String::new();
+    while stdout.matches(" START ").count() + stdout.matches(" ERROR ").count() < size {
+        if reader.read_line(&mut stdout).unwrap() == 0 {
+            break;
+        }
+    }
+
+    // Ignore a write error, which means that the client has already exited.
     let _ = child.stdin.take().unwrap().write_all(b"quit\n");
-    child.wait_with_output().unwrap()
+    reader.read_to_string(&mut stdout).unwrap();
+    Output { stdout: stdout.into_bytes(), ..child.wait_with_output().unwrap() }
 }
 
 #[test]
@@ -39,18 +50,18 @@ fn each_ignored_variable_gets_one_warning_with_its_option() {
         format!("warning: the variable {variable} is ignored; use the option {flag} instead\n")
     });
 
-    let output = start_and_quit(&variables, &[]);
+    let output = start_and_quit(1, &variables, &[]);
     assert!(output.status.success(), "{output:?}");
     assert_eq!(String::from_utf8_lossy(&output.stderr), warnings.concat());
 
     let flags = settings.map(|(_, value, flag)| [flag, value]);
-    let output = start_and_quit(&variables, flags.as_flattened());
+    let output = start_and_quit(1, &variables, flags.as_flattened());
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
 }
 
 #[test]
 fn ignored_variable_is_named_before_the_error_that_it_causes() {
-    let output = start_and_quit(&[("HEARTBEAT_INTERVAL_MS", "100")], &["--election-timeout-ms=300-600"]);
+    let output = start_and_quit(1, &[("HEARTBEAT_INTERVAL_MS", "100")], &["--election-timeout-ms=300-600"]);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(stderr.starts_with("warning: the variable HEARTBEAT_INTERVAL_MS is ignored"), "{stderr}");
     assert!(stderr.contains("2000 ms is too long"), "{stderr}");
@@ -59,26 +70,26 @@ fn ignored_variable_is_named_before_the_error_that_it_causes() {
 #[test]
 fn variable_gets_no_warning_if_it_is_empty_obeyed_or_set_by_the_image() {
     assert!(include_str!("../../../Dockerfile").contains("ENV DATA_DIR=/data "));
-    let output = start_and_quit(&[("PRE_VOTE", ""), ("CLUSTER_SIZE", "1"), ("DATA_DIR", "/data")], &[]);
+    let output = start_and_quit(1, &[("PRE_VOTE", ""), ("CLUSTER_SIZE", "1"), ("DATA_DIR", "/data")], &[]);
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
 }
 
 #[test]
 fn first_lines_recommend_quit_instead_of_ctrl_c() {
-    let stdout = String::from_utf8(start_and_quit(&[], &[]).stdout).unwrap();
+    let stdout = String::from_utf8(start_and_quit(1, &[], &[]).stdout).unwrap();
     assert!(stdout.contains("To stop the cluster, type quit\n"), "{stdout}");
     assert!(stdout.contains("Ctrl-C stops the cluster too, but can lose the last lines"), "{stdout}");
 }
 
 #[test]
 fn first_lines_say_that_only_a_temporary_directory_is_deleted() {
-    let stdout = String::from_utf8(start_and_quit(&[], &[]).stdout).unwrap();
+    let stdout = String::from_utf8(start_and_quit(1, &[], &[]).stdout).unwrap();
     let (_, rest) = stdout.split_once("client  | data in ").unwrap();
     let [data_dir, next_line, ..] = Vec::from_iter(rest.lines())[..] else { panic!("{stdout}") };
     assert!(next_line.contains("is deleted on exit"), "{stdout}");
     assert!(Path::new(data_dir).parent().unwrap().is_dir() && !Path::new(data_dir).exists(), "{stdout}");
 
-    let stdout = String::from_utf8(start_and_quit(&[], &["--data-dir", "Zoë's data"]).stdout).unwrap();
+    let stdout = String::from_utf8(start_and_quit(1, &[], &["--data-dir", "Zoë's data"]).stdout).unwrap();
     assert!(stdout.contains("client  | data in Zoë's data\n") && !stdout.contains("deleted"), "{stdout}");
 }
 
@@ -146,4 +157,46 @@ fn new_cluster_in_a_directory_with_other_files_is_announced() {
         let stderr = stderr_with_data_dir(wrong_level);
         assert!(stderr.contains("so expect a new, empty cluster"), "{wrong_level}: {stderr}");
     }
+}
+
+/// Changes the first byte of each log file in `node_dir`, so that no header shows the size of the cluster.
+fn corrupt_log_headers(node_dir: &Path) {
+    for entry in fs::read_dir(node_dir).unwrap().map(Result::unwrap) {
+        if entry.file_name().to_string_lossy().starts_with("wal.") {
+            let mut bytes = fs::read(entry.path()).unwrap();
+            bytes[0] = b'X';
+            fs::write(entry.path(), bytes).unwrap();
+        }
+    }
+}
+
+#[test]
+fn new_cluster_is_announced_only_if_a_majority_starts_empty() {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/b15ca80/snapshots");
+
+    // The other nodes have no directory, and so start empty.
+    for (corrupt_count, expects_new_cluster) in [(3, false), (2, false), (1, true)] {
+        let dir = TempDir::new();
+        for node in (1..=corrupt_count).map(|id| format!("node_{id}")) {
+            copy_dir(&released.join(&node), &dir.path().join(&node));
+            corrupt_log_headers(&dir.path().join(&node));
+        }
+
+        let output = start_and_quit(3, &[], &["--data-dir", dir.path().to_str().unwrap()]);
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(stdout.matches(" START ").count(), 3 - corrupt_count, "{stdout}");
+        assert_eq!(stderr.contains("expect a new, empty cluster"), expects_new_cluster, "{corrupt_count}: {stderr}");
+    }
+}
+
+/// A copy to a full disk can leave such a file.
+#[test]
+fn new_cluster_is_announced_if_the_log_file_is_empty() {
+    let dir = TempDir::new();
+    fs::create_dir(dir.path().join("node_1")).unwrap();
+    fs::write(dir.path().join("node_1/wal.1"), "").unwrap();
+
+    let output = start_and_quit(1, &[], &["--data-dir", dir.path().to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&output.stderr).contains("expect a new, empty cluster"), "{output:?}");
 }
