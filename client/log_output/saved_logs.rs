@@ -88,19 +88,21 @@ pub fn no_lines_error(logs: &Logs) -> String {
     }
 
     let file_names = logs.files.join(", ");
+    let compose_advice = format!(
+        "Check a running cluster with `{CHECK_COMMAND}`. `docker compose down` and a start with new settings both \
+         discard the output"
+    );
 
     // Without containers, `docker compose logs` prints nothing, or one line of its own.
-    if logs.skipped > 1 {
-        return format!(
-            "{file_names} contains no log lines. The short format of `client cluster` and `client watch`, and the \
-             table of `client columns`, cannot be read. `client cluster` says where it saves the full log output; \
-             {SAVE_HINT}"
-        );
+    if logs.skipped <= 1 {
+        return format!("{file_names} contains no log lines. {compose_advice}; {SAVE_HINT}");
     }
 
+    // The input has other text, whose origin is unknown.
     format!(
-        "{file_names} contains no log lines. Check a running cluster with `{CHECK_COMMAND}`. `docker compose down` and \
-         a start with new settings both discard the output; {SAVE_HINT}"
+        "{file_names} contains no log lines. If the nodes could not start, look for their error messages in that \
+         input. {compose_advice}. The short format of `client cluster` and `client watch`, and the table of `client \
+         columns`, cannot be read. `client cluster` says where it saves the full log output; {SAVE_HINT}"
     )
 }
 

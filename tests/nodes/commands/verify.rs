@@ -304,6 +304,7 @@ fn invalid_arguments_or_input_are_rejected() {
     let valid_output = valid_output();
     let short_format = "11:06:01 node_1 F t0 START node_1 of 3, …\n11:06:01 node_2 F t0 START node_2 of 3, …\n";
     let table = "time (UTC)   node_1\n07:28:12.417 │ F t0 START node_1 of 3, election\n";
+    let rejected_setting = &"node_1  | node: PRE_VOTE: expected on or off, got \"of\" (see --help)\n".repeat(3);
     let (one_line, ten_nodes) =
         (valid_output.replace('\n', " "), valid_output.lines().next().unwrap().replace("of 3", "of 10"));
     for (arguments, input, expected_error) in [
@@ -314,7 +315,9 @@ fn invalid_arguments_or_input_are_rejected() {
         (&["-"], "", "(stdin) contains no log lines. Check a running cluster with `docker compose logs |"),
         // docker-compose prints this when there is no container.
         (&["-"], "Attaching to \n", "the output; see \"How to save the log output\""),
-        (&["-"], short_format, "no log lines. The short format of `client cluster`"),
+        (&["-"], short_format, "The short format of `client cluster`"),
+        (&["-"], rejected_setting, "no log lines. If the nodes could not start, look for their error messages"),
+        (&["-"], rejected_setting, "Check a running cluster with `docker compose logs |"),
         (&["-"], table, "the table of `client columns`, cannot be read"),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),
