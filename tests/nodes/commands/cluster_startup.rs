@@ -200,3 +200,15 @@ fn new_cluster_is_announced_if_the_log_file_is_empty() {
     let output = start_and_quit(1, &[], &["--data-dir", dir.path().to_str().unwrap()]);
     assert!(String::from_utf8_lossy(&output.stderr).contains("expect a new, empty cluster"), "{output:?}");
 }
+
+/// Such a link remains if the disk with the node's directory is not mounted.
+#[test]
+#[cfg(unix)]
+fn new_cluster_is_not_announced_for_a_broken_link() {
+    let dir = TempDir::new();
+    std::os::unix::fs::symlink(dir.path().join("not mounted"), dir.path().join("node_1")).unwrap();
+
+    let output = start_and_quit(1, &[], &["--data-dir", dir.path().to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&output.stdout).contains(" ERROR "), "{output:?}");
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("expect a new, empty cluster"), "{output:?}");
+}
