@@ -11,7 +11,7 @@ use raft_lab::types::NodeId;
 use raft_lab::types::field::named_node;
 
 use crate::os::thread::start_thread;
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::output::{Failure, print_raw};
 use crate::terminal::screen::in_background;
 
 pub const HELP: &str = "commands: stop N (kill node N), start N (restart it), help, quit";
@@ -34,7 +34,7 @@ pub enum ConsoleCommand {
     Invalid(String),
     /// The user has pressed Ctrl-D on an empty line. More commands can follow.
     CtrlD,
-    /// Standard input was closed.
+    /// No more commands can follow, because the input has ended, the terminal was closed, or a read has failed.
     Eof,
 }
 
@@ -51,8 +51,19 @@ fn read_commands(on_command: impl Fn(ConsoleCommand) -> bool) {
         None => Box::new(stdio::stdin()),
     };
 
+    let mut was_ctrl_d = false;
     loop {
         let command = read_command(&mut input);
+
+        // Answer a series of Ctrl-D only once, and read it slowly. In a mode in which the terminal does not wait for
+        // input, every read looks like Ctrl-D.
+        let is_ctrl_d = command == ConsoleCommand::CtrlD;
+        if is_ctrl_d && was_ctrl_d {
+            thread::sleep(POLL_INTERVAL);
+            continue;
+        }
+        was_ctrl_d = is_ctrl_d;
+
         let has_input_ended = command == ConsoleCommand::Eof;
         let wants_more = on_command(command);
         if has_input_ended || !wants_more {
@@ -70,17 +81,13 @@ fn read_command(input: &mut impl BufRead) -> ConsoleCommand {
 
     if line.is_empty() {
         // A terminal that has been closed gives an empty read too, but no longer counts as a terminal.
-        if !io::stdin().is_terminal() {
-            return ConsoleCommand::Eof;
-        }
-        // Avoid a busy loop if the terminal is in a mode in which reads do not wait for input.
-        thread::sleep(POLL_INTERVAL);
-        return ConsoleCommand::CtrlD;
+        return if io::stdin().is_terminal() { ConsoleCommand::CtrlD } else { ConsoleCommand::Eof };
     }
 
     // Pressing Ctrl-D twice ends a line as Enter does, but the terminal then echoes no newline.
-    if !line.ends_with(b"\n") && io::stdin().is_terminal() && io::stderr().is_terminal() {
-        print_stderr("\n");
+    if !line.ends_with(b"\n") && io::stdin().is_terminal() && io::stdout().is_terminal() {
+        // Ignore an error. The answer to the command will fail in the same way.
+        let _ = print_raw("\n");
     }
     parse_command(&String::from_utf8_lossy(&line))
 }

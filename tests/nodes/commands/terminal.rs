@@ -176,15 +176,16 @@ fn cluster_keeps_half_typed_command_visible() {
 #[ignore = "needs python3"]
 fn cluster_reads_commands_after_ctrl_d() {
     let dir = TempDir::new();
-    let (mut terminal, _) = start_cluster("", &dir);
+    let (mut terminal, _) = start_cluster("exec 2>/dev/null", &dir);
     terminal.wait_for_row(0, &[" COMMIT "]);
 
-    terminal.type_keys("\x04");
+    terminal.type_keys("\x04\x04");
     terminal.wait_for_row(0, &["-- Ctrl-D does not stop the cluster; to stop it, type quit"]);
     terminal.type_keys("stop 1\n");
     terminal.wait_for_row(0, &["-- node_1 is stopped; to restart it, type start 1"]);
+    assert_eq!(terminal.raw_output().matches("Ctrl-D").count(), 1, "{:#?}", terminal.rows());
 
-    // Two more submit the text before them. That text must then leave the input line, because it no longer counts.
+    // After text, two presses of Ctrl-D act like Enter. The text no longer counts, so it must leave the input line.
     terminal.type_keys("sta\x04\x04");
     let answer_row = terminal.wait_for_row(0, &["-- invalid command \"sta\""]);
     terminal.wait_until("an empty input line", |rows| {
