@@ -94,6 +94,8 @@ pub struct Processes {
     output: Arc<OutputReader>,
     exit_sender: Sender<ProcessExit>,
     running: BTreeMap<NodeId, Child>,
+    /// The ID of each node's latest process, even if that has been stopped.
+    latest_pids: BTreeMap<NodeId, u32>,
     temp_dir: TempDir,
 }
 
@@ -118,6 +120,7 @@ impl Processes {
             output: output.clone(),
             exit_sender,
             running: BTreeMap::new(),
+            latest_pids: BTreeMap::new(),
             temp_dir,
         })
     }
@@ -190,6 +193,7 @@ impl Processes {
         let child = command.spawn().map_err(start_error)?;
         let pid = child.id();
         self.running.insert(node, child);
+        self.latest_pids.insert(node, pid);
 
         let network = self.network.clone();
         let output = self.output.clone();
@@ -266,7 +270,7 @@ impl Processes {
 
     /// Returns whether the node has been restarted, so that it has a newer process than the one that has exited.
     pub fn is_replaced(&self, exit: &ProcessExit) -> bool {
-        self.running.get(&exit.node).is_some_and(|child| child.id() != exit.pid)
+        self.latest_pids.get(&exit.node) != Some(&exit.pid)
     }
 
     fn has_exited(&mut self, node: NodeId) -> bool {

@@ -160,7 +160,8 @@ fn only_a_node_that_stays_stopped_is_reported_as_exited() {
     cluster.web.post(1, "/admin/split-vote", "{}").expect_status(200);
     cluster.wait_for_lines(5, " restarted with the current version of the file");
 
-    cluster.send_command("stop 3");
+    // Two processes exit here, but only the second exit leaves the node stopped.
+    cluster.send_command("start 3\nstop 3");
     cluster.wait_for_lines(1, "client  | node_3 has exited; type start 3");
 
     // Without the file, a restart fails after it has stopped the old process.
@@ -170,7 +171,7 @@ fn only_a_node_that_stays_stopped_is_reported_as_exited() {
 
     let output = cluster.quit();
     assert_eq!(output.matches(" has exited").count(), 2, "{output}");
-    assert_eq!(output.matches(" restarted").count(), 5, "{output}");
+    assert_eq!(output.matches(" restarted").count(), 6, "{output}");
 }
 
 #[test]
