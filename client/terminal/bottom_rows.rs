@@ -7,8 +7,11 @@
 //! ```
 //!
 //! The terminal echoes typed text by itself. The program cannot read that text before the user presses Enter, so it
-//! cannot print the text again. Instead, it inserts new rows above the input line. This assumes that the typed text
-//! fits on one line.
+//! cannot print the text again. Instead, it inserts new rows above the input line. This has two limits, which affect
+//! only the screen, and not the command that the program reads:
+//!
+//! - The typed text must fit on one line.
+//! - If a key is pressed in the middle of an update, its echo can appear in the wrong place.
 //!
 //! This module never changes a terminal mode, so there is nothing to restore if the program is killed.
 

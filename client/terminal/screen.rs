@@ -1,7 +1,8 @@
 //! Detects the terminal's current size and whether its rows can be redrawn.
 //!
 //! `client watch` and `client cluster` update the rows that they printed last: they move the cursor up, and print the
-//! rows again. That is safe only if the shell has printed nothing in between.
+//! rows again. That is safe only if the shell has printed nothing in between. `client cluster` also inserts rows above
+//! the text that the user is typing, for which it needs the screen's height. See `bottom_rows.rs`.
 
 use std::sync::{Mutex, Once};
 use std::time::{Duration, Instant};

@@ -119,7 +119,8 @@ impl ClusterConfig {
         entries.next().is_none()
     }
 
-    /// Such a majority can form a new cluster. A node with a corrupt log does not count, because it exits with an error.
+    /// A majority of empty nodes can form a new cluster. A node with a corrupt log does not count, because it exits
+    /// with an error.
     fn would_majority_start_empty(&self) -> bool {
         let node_dirs = self.cluster.members().map(|(node, _)| self.data_dir.join(node.to_string()));
         let empty_count = node_dirs.filter(|node_dir| would_start_empty(node_dir)).count();

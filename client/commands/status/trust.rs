@@ -146,7 +146,7 @@ fn describe_untrusted_node(
 fn new_disk_help(options: &Options, node: NodeId) -> String {
     let readmit_command = options.client_command(&format!("readmit {node}"));
     let help = lost_disk_help(node, &format!("`{readmit_command}`"));
-    format!("{help}. If the node's last start was with an empty directory, its ERROR line says which one")
+    format!("{help}. If the node's last start was with an empty directory, its ERROR line names that directory")
 }
 
 /// Returns the line for a node whose disk the log has not registered yet. Unlike the other reasons, this is no loss

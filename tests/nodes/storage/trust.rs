@@ -92,8 +92,8 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
          backup or an older one"
     );
     assert!(client_harness::utf8(&status.stdout).contains(&help), "{status:?}");
-    // A node that starts with an older directory of its own prints no such line.
-    let directory_hint = "If the node's last start was with an empty directory, its ERROR line says which one";
+    // The hint needs its condition, because a node that starts with an older directory of its own names none.
+    let directory_hint = "If the node's last start was with an empty directory, its ERROR line names that directory";
     assert!(client_harness::utf8(&status.stdout).contains(directory_hint), "{status:?}");
     for node in 1..=3 {
         cluster.wait_for_log_lines(node, &help, 1);
