@@ -15,8 +15,8 @@ fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
 }
 
-/// Runs the shell command `setup`, and then `client cluster` with one node. Its temporary files go to `dir`. Returns the
-/// terminal and the node's address.
+/// Runs the shell command `setup`, and then `client cluster` with one node. Its temporary files go to `dir`. Returns
+/// the terminal and the node's address.
 fn start_cluster(setup: &str, dir: &TempDir) -> (Terminal, String) {
     let port = find_free_port_range(2);
     let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];
@@ -197,8 +197,8 @@ fn cluster_reads_commands_after_ctrl_d() {
     terminal.wait_for_exit();
 }
 
-/// Each read of a closed terminal returns no data, just like Ctrl-D. The client survives here, because it ignores SIGHUP,
-/// and prints to a file.
+/// Each read of a closed terminal returns no data, just like Ctrl-D. The client survives here, because it ignores
+/// SIGHUP, and prints to a file.
 #[test]
 #[ignore = "needs python3"]
 fn cluster_stops_reading_a_closed_terminal() {
