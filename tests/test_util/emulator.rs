@@ -117,9 +117,9 @@ impl Emulator {
             "D" => self.move_down_or_scroll(),
             "[A" => self.cursor.line = line.saturating_sub(count),
             "[B" => self.cursor.line = (line + count).min(height - 1),
-            // Erase to the end of the line, or of the screen.
-            "[K" => self.screen[line].cells.truncate(column),
-            "[J" => {
+            // Erase to the end of the line, or of the screen. With a number, these would erase other text.
+            "[K" if sequence == name => self.screen[line].cells.truncate(column),
+            "[J" if sequence == name => {
                 self.screen[line].cells.truncate(column);
                 self.screen.truncate(line + 1);
             }
