@@ -9,7 +9,7 @@ mod printer;
 mod student_nodes;
 
 use std::path;
-use std::sync::mpsc::{SyncSender, channel, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, channel, sync_channel};
 use std::sync::{Arc, Mutex};
 
 use raft_lab::settings::cluster::Cluster;
@@ -17,7 +17,7 @@ use raft_lab::settings::cluster::Cluster;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::network::Network;
 use crate::exam::student::output::OutputReader;
-use crate::exam::student::processes::{Processes, Python};
+use crate::exam::student::processes::{ProcessEvent, Processes, Python};
 use crate::exam::student::source::read_source;
 use crate::os::console::{self, ConsoleCommand};
 use crate::os::thread::start_thread;
@@ -26,7 +26,10 @@ use crate::terminal::options::Arguments;
 use crate::terminal::output::Failure;
 use crate::terminal::palette;
 use printer::{Printer, print_message};
-use student_nodes::{RESTARTED, StudentNodes};
+use student_nodes::StudentNodes;
+
+/// Confirms a restart, in the terminal and on the page.
+const RESTARTED: &str = "restarted with the current version of the file";
 
 /// Starts the page, the nodes and the console, and returns when the user quits.
 pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
@@ -43,23 +46,19 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let line_printer = printer.clone();
     let output_reader = OutputReader::new(Box::new(move |node, line| line_printer.node_line(node, line)));
 
-    let (exit_sender, exit_receiver) = channel();
+    let (event_sender, event_receiver) = channel();
     let network = Network::open()?;
-    let processes = Processes::new(&python, path.clone(), &network, &Arc::new(output_reader), exit_sender)?;
-    let nodes = StudentNodes { network, processes: Arc::new(Mutex::new(processes)), printer };
+    let processes = Processes::new(&python, path.clone(), &network, &Arc::new(output_reader), event_sender)?;
+    let nodes = StudentNodes { network, processes: Arc::new(Mutex::new(processes)) };
 
     let page = serve_page(&nodes, arguments)?;
     let help = help_text(&page);
     let version = &python.version;
     print_message(&format!("Python {version} runs {file} unchanged, as three nodes, with your permissions\n{help}"))?;
 
-    nodes.processes().start(&ALL_NODES, &[])?;
-    let nodes_for_exits = nodes.clone();
-    start_thread("exits", move || {
-        for exit in exit_receiver {
-            nodes_for_exits.report_exit(&exit);
-        }
-    })?;
+    nodes.start(&ALL_NODES)?;
+    let nodes_for_events = nodes.clone();
+    start_thread("process-events", move || report_events(event_receiver, &nodes_for_events, &printer))?;
 
     let nodes_for_console = nodes.clone();
     console::listen(move |command| run_command(command, &nodes_for_console, &quit_sender, &help))?;
@@ -72,7 +71,7 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
 fn serve_page(nodes: &StudentNodes, arguments: &Arguments) -> Result<ClusterPage, Failure> {
     let cluster = Cluster::of_size(3).map_err(Failure::Usage)?;
     let nodes_for_start_button = nodes.clone();
-    let start_node = Box::new(move |node| match nodes_for_start_button.restart(&[node]) {
+    let start_node = Box::new(move |node| match nodes_for_start_button.start(&[node]) {
         Ok(()) => Ok(RESTARTED.to_string()),
         Err(error) => Err(error.message().to_string()),
     });
@@ -88,6 +87,24 @@ fn help_text(page: &ClusterPage) -> String {
     )
 }
 
+/// Tells the user about restarts and exits. This needs its own thread: printing blocks if nobody reads the output, and
+/// the console must still take `quit` then.
+fn report_events(events: Receiver<ProcessEvent>, nodes: &StudentNodes, printer: &Printer) {
+    for event in events {
+        match event {
+            ProcessEvent::Restarted(node) => printer.message(&format!("{node} {RESTARTED}")),
+            ProcessEvent::Exited { node, pid } => {
+                // A restart holds the lock of `processes`, so this check waits until the new process exists.
+                let stays_stopped = nodes.processes().is_latest_process(node, pid);
+                if stays_stopped {
+                    let advice = format!("type start {} to reload the file and restart it", node.0);
+                    printer.message(&format!("{node} has exited; {advice}"));
+                }
+            }
+        }
+    }
+}
+
 /// Runs a command that the user has typed. Returns true to keep reading commands, and false to stop.
 fn run_command(command: ConsoleCommand, nodes: &StudentNodes, quit_sender: &SyncSender<()>, help: &str) -> bool {
     match command {
@@ -101,7 +118,7 @@ fn run_command(command: ConsoleCommand, nodes: &StudentNodes, quit_sender: &Sync
             nodes.processes().stop(node);
             true
         }
-        ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match nodes.restart(&[node]) {
+        ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match nodes.start(&[node]) {
             Ok(()) => true,
             Err(error) => print_message(error.message()).is_ok(),
         },

@@ -14,18 +14,15 @@ use raft_lab::text::unpoisoned;
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::fault::{CutDirection, Fault};
 
-use super::printer::Printer;
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{History, LinkFault, RunEvent};
 use crate::exam::student::network::Network;
-use crate::exam::student::processes::{ProcessExit, Processes};
+use crate::exam::student::processes::Processes;
 use crate::net::faults::FaultResults;
 use crate::server::nodes::{APPEND_TIMEOUT, NodeControl, SplitVoteReport};
 use crate::server::pool::{WriteError, WriterPool};
 use crate::terminal::output::Failure;
 
-/// Confirms a restart, in the terminal and on the page.
-pub const RESTARTED: &str = "restarted with the current version of the file";
 /// The interval at which newly recorded calls between the nodes are sent to the web page.
 pub const PAGE_UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 /// The time between two searches for the leader.
@@ -39,7 +36,6 @@ const APPEND_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct StudentNodes {
     pub network: Arc<Network>,
     pub processes: Arc<Mutex<Processes>>,
-    pub printer: Printer,
 }
 
 impl StudentNodes {
@@ -47,36 +43,19 @@ impl StudentNodes {
         unpoisoned(self.processes.lock())
     }
 
-    /// Stops `nodes` if they are running, starts them with the current version of the file, and tells the user.
-    pub fn restart(&self, nodes: &[NodeId]) -> Result<(), Failure> {
-        self.restart_with_candidates(nodes, &[])
+    /// Starts or restarts `nodes` with the current version of the file.
+    pub fn start(&self, nodes: &[NodeId]) -> Result<(), Failure> {
+        self.start_with_candidates(nodes, &[])
     }
 
-    /// Like [`Self::restart`]. All `candidates` get the same short election timeout, so they start an election
+    /// Like [`Self::start`]. All `candidates` get the same short election timeout, so they start an election
     /// simultaneously, before any other node does.
-    fn restart_with_candidates(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
+    fn start_with_candidates(&self, nodes: &[NodeId], candidates: &[NodeId]) -> Result<(), Failure> {
         let mut processes = self.processes();
         for node in nodes {
             processes.stop(*node);
         }
-        processes.start(nodes, candidates)?;
-
-        for node in nodes {
-            self.printer.message(&format!("{node} {RESTARTED}"));
-        }
-        Ok(())
-    }
-
-    /// Tells the user that a node has exited, unless it has been restarted since.
-    pub fn report_exit(&self, exit: &ProcessExit) {
-        // A restart holds this lock too. So the check waits for its end, and the messages appear in the right order.
-        let processes = self.processes();
-        if processes.is_replaced(exit) {
-            return;
-        }
-
-        let node = exit.node;
-        self.printer.message(&format!("{node} has exited; type start {} to reload the file and restart it", node.0));
+        processes.start(nodes, candidates)
     }
 
     /// Applies the faults in order, and stops at the first one that is rejected.
@@ -191,7 +170,7 @@ impl NodeControl for StudentNodes {
     /// Makes node_1 and node_3 candidates at the same time. To do so, it restarts all nodes, and gives node_1 and
     /// node_3 the same election timeout.
     fn split_vote(&self) -> Result<SplitVoteReport, String> {
-        self.restart_with_candidates(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]])
+        self.start_with_candidates(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]])
             .map_err(|error| error.message().to_string())?;
 
         let text =

@@ -80,10 +80,11 @@ impl Python {
     }
 }
 
-/// Reports that the output of a process of `node` has ended, which counts as the exit of that process.
-pub struct ProcessExit {
-    pub node: NodeId,
-    pid: u32,
+pub enum ProcessEvent {
+    /// A node that has run before is about to run the student's file again.
+    Restarted(NodeId),
+    /// The output of a process has ended, which counts as the exit of that process.
+    Exited { node: NodeId, pid: u32 },
 }
 
 pub struct Processes {
@@ -92,7 +93,7 @@ pub struct Processes {
     file: PathBuf,
     network: Arc<Network>,
     output: Arc<OutputReader>,
-    exit_sender: Sender<ProcessExit>,
+    event_sender: Sender<ProcessEvent>,
     running: BTreeMap<NodeId, Child>,
     /// The ID of each node's latest process, even if that has been stopped.
     latest_pids: BTreeMap<NodeId, u32>,
@@ -105,7 +106,7 @@ impl Processes {
         file: PathBuf,
         network: &Arc<Network>,
         output: &Arc<OutputReader>,
-        exit_sender: Sender<ProcessExit>,
+        event_sender: Sender<ProcessEvent>,
     ) -> Result<Processes, Failure> {
         let temp_dir = TempDir::new()?;
         for (name, text) in [("sitecustomize.py", SITECUSTOMIZE_PY), ("lab_network.py", LAB_NETWORK_PY)] {
@@ -118,7 +119,7 @@ impl Processes {
             file,
             network: network.clone(),
             output: output.clone(),
-            exit_sender,
+            event_sender,
             running: BTreeMap::new(),
             latest_pids: BTreeMap::new(),
             temp_dir,
@@ -139,6 +140,11 @@ impl Processes {
         let mut history = self.network.history();
         let now = self.network.clock.now();
         for node in nodes {
+            // Report a restart before the file runs, because the process may then exit at once.
+            if history.started_at.contains_key(node) {
+                let _ = self.event_sender.send(ProcessEvent::Restarted(*node));
+            }
+
             if let Some(connection) = history.control_connections.get_mut(node) {
                 let seed = if candidates.contains(node) { SHORT_TIMEOUT_SEED } else { NO_SEED };
                 // Ignore a write error, which means that the process has already exited.
@@ -197,13 +203,13 @@ impl Processes {
 
         let network = self.network.clone();
         let output = self.output.clone();
-        let exit_sender = self.exit_sender.clone();
+        let event_sender = self.event_sender.clone();
         let copy_path = file_copy.display().to_string();
         let original_path = self.file.display().to_string();
         start_thread("output", move || {
             output.read(node, pipe_reader, &copy_path, &original_path, &network);
             // Ignore a send error, which means that this program is exiting.
-            let _ = exit_sender.send(ProcessExit { node, pid });
+            let _ = event_sender.send(ProcessEvent::Exited { node, pid });
         })?;
         Ok(())
     }
@@ -268,9 +274,9 @@ impl Processes {
         Ok(())
     }
 
-    /// Returns whether the node has been restarted, so that it has a newer process than the one that has exited.
-    pub fn is_replaced(&self, exit: &ProcessExit) -> bool {
-        self.latest_pids.get(&exit.node) != Some(&exit.pid)
+    /// Returns false if the node has been restarted, so that it has a newer process than `pid`.
+    pub fn is_latest_process(&self, node: NodeId, pid: u32) -> bool {
+        self.latest_pids.get(&node) == Some(&pid)
     }
 
     fn has_exited(&mut self, node: NodeId) -> bool {

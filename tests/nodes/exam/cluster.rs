@@ -20,7 +20,7 @@ use super::{REFERENCE_NODE, Variant, apply_change, client_command, reference_nod
 use crate::common::sample::{is_full_run, random_subset, test_seed};
 use crate::common::terminal::Terminal;
 use crate::common::web::WebServer;
-use crate::common::{TEST_TIMEOUT, TempDir, free_port, wait_at_most, wait_until};
+use crate::common::{KillOnDrop, TEST_TIMEOUT, TempDir, free_port, wait_at_most, wait_until};
 
 /// The prefix of an output line that reports a rule violation.
 const VIOLATION_PREFIX: &str = "client  | ✗ ";
@@ -172,6 +172,29 @@ fn only_a_node_that_stays_stopped_is_reported_as_exited() {
     let output = cluster.quit();
     assert_eq!(output.matches(" has exited").count(), 2, "{output}");
     assert_eq!(output.matches(" restarted").count(), 6, "{output}");
+}
+
+/// A script may type commands without ever reading the output.
+#[test]
+#[ignore = "needs python3"]
+fn quit_works_after_a_restart_if_the_output_pipe_is_full() {
+    // The node prints until its own pipe stays full, which shows that the client is blocked. It then creates a file.
+    let code = "import os, select
+while select.select([], [1], [], 0.5)[1]:
+    print('x' * 100)
+open(os.path.join(os.environ['RAFT_LAB_BESIDE'], 'blocked'), 'w').close()";
+    let dir = TempDir::new();
+    let file = dir.path().join("node_JaneDoe.py");
+    fs::write(&file, code).unwrap();
+
+    let mut command = client_command();
+    command.args(["cluster", "--http-base", &free_port().to_string()]).arg(&file);
+    let mut child = KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
+    wait_until("the output is blocked", || dir.path().join("blocked").exists(), |exists| *exists);
+
+    child.stdin.as_mut().unwrap().write_all(b"start 1\nquit\n").unwrap();
+    let status = wait_until("the client exits", || child.try_wait().unwrap(), Option::is_some);
+    assert!(status.unwrap().success());
 }
 
 #[test]
