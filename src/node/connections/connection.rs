@@ -160,9 +160,8 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
             let text = format!("{} sent an incomplete message: {error}; connection closed", hello.node);
             node.inbox.push(Incoming::ClientError { dedup_key: text.clone(), text });
 
-            // The cause may be the network, so do not send `BadRequest`. A peer takes that code to mean that this node
-            // runs an older version.
-            conn.write_error(ErrorCode::Other, &format!("incomplete-message {error}"));
+            // The cause may be the network, so do not send `BadRequest`, which makes the peer back off for long.
+            conn.write_error(ErrorCode::IncompleteMessage, &error);
             linger(&conn.stream);
         }
     }
