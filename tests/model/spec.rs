@@ -73,7 +73,7 @@ pub enum Rule {
     NoMessageAfterNewerHello,
 
     // Two rules for the same danger: a node votes with an empty log, is readmitted in that term, and then gets the same
-    // request again. Its vote would now be trusted. Either rule prevents that, and version 0.12.0 had neither.
+    // request again. Its vote would now be trusted. Either rule prevents that.
     /// A node checks a repeated vote request like the first one, even if it has voted for that candidate.
     /// [`check_candidate`](../../src/raft/election.rs)
     CheckRepeatedVote,

@@ -34,8 +34,8 @@ impl Raft {
         let trusted_message = self.config.rules.heeds(message, is_trusted);
         let Some(message) = trusted_message else { return };
 
-        // The sender should have dropped such a message (`Raft::hello`). Releases up to 0.12.0 do not, so this is not
-        // reported as an error.
+        // The sender should have dropped such a message (`Raft::hello`). Safety must not depend on that, because a vote
+        // from before the readmission could elect a second leader.
         if predates_readmission(&message, hello.disk.since) {
             return;
         }
