@@ -40,7 +40,7 @@ fn node_with_peer() -> Arc<Shared> {
     let link = Link::new(NodeId(2), &address.to_string(), own_hello);
     // Only a recent connection proves that a second process is running. This one stays recent on a slow machine.
     let opened_at = Instant::now() + Duration::from_secs(3600);
-    link.set_outbound(Some(Outbound { stream, hello: peer_hello, address, opened_at, is_peer_older: false }));
+    link.set_outbound(Some(Outbound { stream, hello: peer_hello, address, opened_at }));
 
     let clock = Clock::start();
     Arc::new(Shared {
@@ -120,13 +120,7 @@ fn old_connection_to_another_disk_is_replaced_instead_of_blocking_the_peer() {
     link.peer_connected(2, &stream);
     link.outbox.discard(|_| true);
     let opened_at = Instant::now() - 2 * MIN_CONNECTION_AGE;
-    link.set_outbound(Some(Outbound {
-        stream,
-        hello: decode_hello(FIRST_HELLO).unwrap(),
-        address,
-        opened_at,
-        is_peer_older: false,
-    }));
+    link.set_outbound(Some(Outbound { stream, hello: decode_hello(FIRST_HELLO).unwrap(), address, opened_at }));
 
     let reports = serve(&node, 1, address, &format!("{OTHER_DISK}\n"));
 

@@ -105,7 +105,7 @@ pub fn connect(address: SocketAddr, peer: NodeId, own_hello: &Hello) -> Result<O
 
     // The timeout was only for the handshake. From now on, the peer is normally silent on this connection.
     socket::set_read_timeout(&stream, None);
-    Ok(Outbound { stream: Arc::new(stream), hello, address, opened_at: Instant::now(), is_peer_older: false })
+    Ok(Outbound { stream: Arc::new(stream), hello, address, opened_at: Instant::now() })
 }
 
 fn connect_and_send_hello(address: SocketAddr, own_hello: &Hello) -> io::Result<TcpStream> {

@@ -13,7 +13,7 @@ use super::outbox::OutboxItem;
 use super::tests::{Connection, MockPeer, NO_REPLY_TIMEOUT, append_entries, chunk, vote, wait_for};
 use crate::event::{PeerState, Reason};
 use crate::node::inbox::Incoming;
-use crate::node::limits::{BACK_OFF_RANGE, OLD_VERSION_BACK_OFF};
+use crate::node::limits::{BACK_OFF_RANGE, BAD_REQUEST_BACK_OFF};
 use crate::raft::ready::Input;
 use crate::types::message::Body;
 
@@ -39,10 +39,12 @@ fn reason_for_loss(peer: &MockPeer) -> Option<Reason> {
     })
 }
 
-fn count_version_errors(peer: &MockPeer) -> usize {
-    let is_version_error =
-        |report: &&_| matches!(report, Incoming::Error { text, .. } if text.contains("older version"));
-    take_reports(peer).iter().filter(is_version_error).count()
+fn take_errors(peer: &MockPeer) -> Vec<String> {
+    let error_text = |report| match report {
+        Incoming::Error { text, .. } => Some(text),
+        _ => None,
+    };
+    take_reports(peer).into_iter().filter_map(error_text).collect()
 }
 
 fn gets_checksum(peer: &MockPeer, connection: &mut Connection) -> bool {
@@ -55,18 +57,25 @@ fn gets_checksum(peer: &MockPeer, connection: &mut Connection) -> bool {
 }
 
 #[test]
-fn checksums_are_omitted_only_on_the_connection_after_a_bad_request() {
+fn checksums_are_still_sent_after_a_bad_request() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
 
-    for (has_checksum, is_understood) in [(true, false), (false, false), (false, true), (true, true)] {
+    for rejections in 0..3 {
         let mut connection = peer.answer(accept_soon(&peer));
-        assert_eq!(gets_checksum(&peer, &mut connection), has_checksum);
-        if !is_understood {
-            send_error(&mut connection, "bad-request");
-        }
+        assert!(gets_checksum(&peer, &mut connection), "no checksum after {rejections} rejections");
+        send_error(&mut connection, "bad-request");
     }
+}
 
-    assert_eq!(count_version_errors(&peer), 1);
+#[test]
+fn bad_request_is_logged_in_the_words_of_the_peer() {
+    let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+    let mut connection = peer.answer(peer.accept());
+
+    connection.stream().write_all("error bad-request expected prev=, found prëv=\n".as_bytes()).unwrap();
+    let error = wait_for("the error", || take_errors(&peer).pop());
+
+    assert!(error.starts_with("node_2 rejected a line from this node: \"expected prev=, found prëv=\"; "), "{error}");
 }
 
 #[test]
@@ -82,11 +91,10 @@ fn only_the_latest_handshake_decides_whether_the_peer_rejects_this_node() {
 
     let _connection = peer.answer(connection);
     assert!(!peer.link.rejects_this_node.load(Relaxed));
-    assert_eq!(count_version_errors(&peer), 1);
 }
 
 #[test]
-fn older_peer_gets_a_long_back_off_that_its_hello_does_not_end() {
+fn peer_that_rejects_every_line_gets_a_long_back_off_that_its_hello_does_not_end() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
     let mut failed_at = Instant::now();
     for _ in 0..12 {
@@ -102,7 +110,7 @@ fn older_peer_gets_a_long_back_off_that_its_hello_does_not_end() {
     thread::sleep(usual_max_delay + Duration::from_millis(200));
 
     let has_connected = peer.listener.accept().is_ok();
-    assert!(!has_connected || failed_at.elapsed() >= OLD_VERSION_BACK_OFF / 2);
+    assert!(!has_connected || failed_at.elapsed() >= BAD_REQUEST_BACK_OFF / 2);
 }
 
 #[test]

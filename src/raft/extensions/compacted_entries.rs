@@ -25,7 +25,7 @@ impl Raft {
         let base = self.log.base();
         // Index 0, the start of every log, always has term 0.
         let is_short_log_report = request.prev.term == NO_ENTRY_TERM && request.prev.index > 0;
-        // All logs match at index 0. And an old release sends no checksum: it assumes that committed entries match.
+        // All logs match at index 0. And a leader that sends no checksum assumes that committed entries match.
         let is_assumed_to_match = request.last_index() == 0 || request.checksum.is_none();
 
         if is_short_log_report {

@@ -1,19 +1,14 @@
 //! Tests compatibility between clients and nodes of different releases. Mocks imitate the old nodes, with replies that
 //! were recorded from the first release. `tests/releases.md` lists the releases.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::io::{BufRead, BufReader};
 use std::process::Stdio;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
-use std::time::Duration;
 
 use super::matches_pattern;
+use crate::common::TestCluster;
 use crate::common::client_harness::{
     MockNode, assert_failure, assert_success, client_command, reply_line, run_client, utf8,
 };
-use crate::common::{TestCluster, VERY_SLOW_TIMERS};
 
 const FIRST_RELEASE_STATUS: &str = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 \
     leader-commit=110 snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
@@ -119,78 +114,4 @@ fn replies_have_no_fields_unknown_to_released_client() {
             "{request}: {reply:?}"
         );
     }
-}
-
-/// Returns the error with which a node of the first release rejects the peer message `line`. Returns `None` if that
-/// node accepts the message.
-fn first_release_error(line: &str, after_handshake: bool) -> Option<String> {
-    let (message_type, rest) = line.split_once(' ').unwrap_or((line, ""));
-    match message_type {
-        "hello" if !after_handshake => {
-            let (_, cluster) = rest.split_once(" cluster=")?;
-            Some(format!("hello: expected the end of the line, found \" cluster={cluster}\""))
-        }
-        "hello" | "term-is-over" | "receiving" => {
-            let known_messages = "pre-vote, request-vote, append-entries, … or refused";
-            Some(format!("the message expected {known_messages}, found \"{message_type}\""))
-        }
-        _ => line.contains(" no-op cluster=").then(|| format!("{message_type}: entries= announces 1, but more follow")),
-    }
-}
-
-/// Serves one connection as node 3 running the first release. Returns true if it rejected a message.
-fn serve_as_first_release_node(mut stream: TcpStream) -> bool {
-    let Ok(reader) = stream.try_clone().map(BufReader::new) else { return false };
-    for (line_index, line) in reader.lines().map_while(Result::ok).enumerate() {
-        if let Some(error) = first_release_error(&line, line_index > 0) {
-            return writeln!(stream, "error bad-request {error}").is_ok();
-        }
-        if line_index == 0 && writeln!(stream, "hello node_3 of 3 disk=6f31009f53707938").is_err() {
-            return false;
-        }
-    }
-    false
-}
-
-#[test]
-fn node_reports_older_peer_once_and_limits_reconnects() {
-    let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);
-    let listener = TcpListener::bind(cluster.address(3)).unwrap_or_else(|error| panic!("{error}"));
-    let rejections = Arc::new(AtomicUsize::new(0));
-    let counter = rejections.clone();
-    thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let counter = counter.clone();
-            thread::spawn(move || {
-                counter.fetch_add(usize::from(serve_as_first_release_node(stream)), Ordering::Relaxed)
-            });
-        }
-    });
-    [1, 2].into_iter().for_each(|node| cluster.start_node(node));
-    cluster.start_first_election();
-    let leader = cluster.wait_for_leader();
-    cluster.wait_until("several connections are rejected", || (rejections.load(Ordering::Relaxed) >= 6).then_some(()));
-    for node in [1, 2] {
-        let expected = "node_3 runs an older version and does not understand this node; help: upgrade it";
-        cluster.wait_for_log_lines(node, expected, 1);
-        cluster.flush_log_lines();
-        assert_eq!(cluster.log_lines_with(node, expected).len(), 1, "{}", cluster.recent_output());
-    }
-    let entry = cluster.next_entry_id(leader);
-    assert_eq!(
-        cluster.request(leader, "append \"x\"").unwrap_or_default(),
-        [format!("ok {entry}")],
-        "nodes 1 and 2 must still commit"
-    );
-
-    // An old node reconnects whenever it receives a `hello`. If a current node did too, the two would reconnect to each
-    // other endlessly. Send 100 `hello` messages as node 3, and check that the leader limits its reconnects.
-    let earlier_rejections = rejections.load(Ordering::Relaxed);
-    for _ in 0..100 {
-        let reply = cluster.request(leader, "hello node_3 of 3 disk=6f31009f53707938").unwrap_or_default();
-        assert!(reply.first().is_some_and(|hello| hello.starts_with("hello node_")), "{reply:?}");
-        thread::sleep(Duration::from_millis(10));
-    }
-    let attempts = rejections.load(Ordering::Relaxed) - earlier_rejections;
-    assert!(attempts < 50, "100 hellos caused {attempts} connection attempts");
 }

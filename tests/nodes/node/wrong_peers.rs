@@ -2,6 +2,9 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::thread;
 use std::time::Duration;
 
 use raft_lab::wire::client::Answer;
@@ -132,9 +135,52 @@ fn timeout_within_a_line_names_both_causes() {
 
     silent_peer.read_line().unwrap();
     let error = silent_peer.read_line().unwrap();
-    assert!(error.starts_with("error ") && error.contains(CAUSES), "{error}");
-    assert!(!error.contains("bad-request"), "a node takes this code for the sign of an older version: {error}");
+    assert!(error.starts_with("error incomplete-message ") && error.contains(CAUSES), "{error}");
 
     cluster.wait_for_log_lines(1, &format!("node_2 sent an incomplete message: {CAUSES}"), 1);
     assert_eq!(cluster.log_lines_with(1, "node_3 sent"), [""; 0]);
+}
+
+const THIRD_HELLO: &str = "hello node_3 of 3 disk=6f31009f53707938";
+
+/// Serves one connection as a node_3 that cannot parse AppendEntries. Returns true if it has rejected one.
+fn reject_append_entries(mut stream: TcpStream) -> bool {
+    let Ok(reader) = stream.try_clone().map(BufReader::new) else { return false };
+    if writeln!(stream, "{THIRD_HELLO}").is_err() {
+        return false;
+    }
+
+    let mut lines = reader.lines().map_while(Result::ok);
+    lines.any(|line| line.starts_with("append-entries ")) && writeln!(stream, "error bad-request zu groß").is_ok()
+}
+
+#[test]
+fn peer_that_rejects_every_line_is_quoted_and_causes_few_reconnects() {
+    let cluster = TestCluster::start_two_of_three();
+    let listener = TcpListener::bind(cluster.address(3)).unwrap();
+    let rejections = Arc::new(AtomicUsize::new(0));
+    let counter = rejections.clone();
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            let counter = counter.clone();
+            thread::spawn(move || counter.fetch_add(usize::from(reject_append_entries(stream)), Relaxed));
+        }
+    });
+
+    let leader = cluster.wait_for_leader();
+    cluster.wait_until("several connections are rejected", || (rejections.load(Relaxed) >= 3).then_some(()));
+    cluster.wait_for_log_lines(leader, "node_3 rejected a line from this node: \"zu groß\"", 1);
+
+    let entry = cluster.next_entry_id(leader);
+    assert_eq!(cluster.request(leader, "append \"x\"").unwrap(), [format!("ok {entry}")]);
+
+    // A hello usually makes a node connect at once. Two nodes that reject each other would then never pause.
+    let earlier_rejections = rejections.load(Relaxed);
+    for _ in 0..100 {
+        let reply = cluster.request(leader, THIRD_HELLO).unwrap_or_default();
+        assert!(reply.first().is_some_and(|hello| hello.starts_with("hello node_")), "{reply:?}");
+        thread::sleep(Duration::from_millis(10));
+    }
+    let attempts = rejections.load(Relaxed) - earlier_rejections;
+    assert!(attempts < 50, "100 hellos caused {attempts} connection attempts");
 }
