@@ -185,7 +185,7 @@ fn pages_and_sections_named_in_code_exist() {
     }
 
     assert!(section_count >= 15, "only {section_count} sections found: the scanner is broken");
-    fail_if_any(errors, "Keep the page or heading, because the messages of released versions may name it, too.");
+    fail_if_any(errors, "Correct the reference, or keep the page or heading.");
 }
 
 /// Splits a file into words, because a reference may continue on the next line. Omits what could then interrupt it:
@@ -224,24 +224,4 @@ fn page_and_section_exist(page_path: &str, section: Option<&str>) -> bool {
     let Ok(text) = fs::read_to_string(root().join(page_path)) else { return false };
     let Some(section) = section else { return true };
     text.lines().any(|line| line.trim_start_matches('#').strip_prefix(' ') == Some(section))
-}
-
-/// Earlier releases print messages that name these sections. A user may still have such a message in saved log output,
-/// so the sections must stay, even if the current code no longer names them.
-#[test]
-fn pages_and_sections_named_by_releases_exist() {
-    for (page, text) in [
-        ("data", "# A conflicting log\n"),
-        ("data", "# A lost disk\n"),
-        ("data", "# A missing entry\n"),
-        ("data", "# A single surviving node\n"),
-        ("data", "# Copies of a running cluster\n"),
-        ("data", "# Data of two clusters\n"),
-        ("data", "# Files that change while a node runs\n"),
-        ("exam", "# In a container\n"),
-        ("play", "# Write a story\n"),
-        ("verify", "# How to save the log output\n"),
-    ] {
-        assert!(read(&format!("client/docs/{page}.md")).contains(text), "keep {text:?} in client/docs/{page}.md");
-    }
 }

@@ -7,7 +7,7 @@ use crate::rust_source::non_test_code;
 
 const PAGE: &str = "client/docs/data.md";
 
-/// The words by which a user finds a message in the page. Released versions print them too.
+/// The words by which a user finds a message in the page.
 const WORDS_OF_MESSAGES: [&str; 17] = [
     "connected with unknown disk",
     "expects this node to have disk",
