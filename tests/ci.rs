@@ -70,9 +70,9 @@ fn wasm_target_is_required_with_full_flag() {
     assert!(stdout.lines().any(mentions_target), "{stdout}");
 }
 
-/// Creates a project with `.ci/run`, in which every program that a step calls reports one passed test. The exception is
-/// `.ci/library.py`, which exits with `library_exit_code`. `cargo` also prints its limits.
-fn project_with_stubbed_steps(name: &str, library_exit_code: u8) -> PathBuf {
+/// Creates a project with `.ci/run`, in which every program that a step calls reports one passed test. `cargo` also
+/// prints its limits.
+fn project_with_stubbed_steps(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("ci steps {name}"));
     let _ = fs::remove_dir_all(&root);
     fs::create_dir_all(&root).unwrap();
@@ -87,10 +87,9 @@ fn project_with_stubbed_steps(name: &str, library_exit_code: u8) -> PathBuf {
         done
         echo 'echo "threads: ${RUST_TEST_THREADS:-not set}, open files: $(ulimit -n)"' >>bin/cargo
         stub bin/rustc 'echo /'
-        stub .ci/library.py "exit $1"
         chmod +x .ci/* bin/*"#;
     let mut command = Command::new("bash");
-    command.args(["-c", script, env!("CARGO_MANIFEST_DIR"), &library_exit_code.to_string()]);
+    command.args(["-c", script, env!("CARGO_MANIFEST_DIR")]);
     assert!(command.current_dir(&root).status().unwrap().success());
     root
 }
@@ -115,7 +114,7 @@ fn steps_run(root: &Path, arguments: &[&str]) -> Vec<String> {
 
 #[test]
 fn only_named_steps_and_what_they_need_are_run() {
-    let root = project_with_stubbed_steps("named", 0);
+    let root = project_with_stubbed_steps("named");
     assert_eq!(steps_run(&root, &["format"]), ["format", "setup"]);
     assert_eq!(steps_run(&root, &["long tests", "docker"]), ["copy", "docker", "image", "long tests", "setup"]);
     assert_eq!(steps_run(&root, &["--full", "parts"]), ["copy", "parts", "setup"]);
@@ -124,14 +123,14 @@ fn only_named_steps_and_what_they_need_are_run() {
 /// The variable would override the number of threads in `.cargo/config.toml`, which users get.
 #[test]
 fn quick_tests_run_with_the_users_threads_under_the_file_limit_of_macos() {
-    let output = run_ci(&project_with_stubbed_steps("limits", 0), &["tests"]);
+    let output = run_ci(&project_with_stubbed_steps("limits"), &["tests"]);
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(stdout.contains("\nthreads: not set, open files: 256\n"), "{stdout}");
 }
 
 #[test]
 fn unknown_step_is_rejected_with_the_steps_of_a_complete_run() {
-    let root = project_with_stubbed_steps("unknown", 0);
+    let root = project_with_stubbed_steps("unknown");
     for (flags, step_of_other_mode) in [(&[][..], "parts"), (&["--full"], "simulation")] {
         let all_steps = steps_run(&root, flags);
         for name in [step_of_other_mode, "prüfung", "", "@"] {
@@ -144,16 +143,4 @@ fn unknown_step_is_rejected_with_the_steps_of_a_complete_run() {
             assert_eq!(listed.collect::<Vec<_>>(), all_steps);
         }
     }
-}
-
-#[test]
-fn library_check_fails_the_run_or_is_reported_as_skipped() {
-    let broken = run_ci(&project_with_stubbed_steps("broken", 1), &["repository"]);
-    let stdout = String::from_utf8_lossy(&broken.stdout);
-    assert!(!broken.status.success() && stdout.contains("step \"repository\" failed"), "{stdout}");
-
-    let skipped = run_ci(&project_with_stubbed_steps("skipped", 77), &["repository"]);
-    let stdout = String::from_utf8_lossy(&skipped.stdout);
-    let (_, summary) = stdout.split_once("-- repository: done").expect(&stdout);
-    assert!(skipped.status.success() && summary.contains("not run: the check of the library's"), "{stdout}");
 }

@@ -228,7 +228,7 @@ mod tests {
         let mut wal = dir.open().unwrap().wal;
         assert_eq!(read_without_log(&dir), (None, None));
         for commit in [end(MAX_NUMBER, MAX_NUMBER), end(12345, 1), end(5, 2)] {
-            wal.save_commit(commit);
+            wal.try_save_commit(commit).unwrap();
             assert_eq!(read_without_log(&dir), (Some(commit), None));
         }
         for invalid in ["\n", "5@1", "5@1 8f912eb4", "5@1 8f912eb4 x\n", "5 8f912eb4\n", "\0\0\0\0"] {
@@ -267,7 +267,7 @@ mod tests {
     fn outdated_checksum_counts_if_the_log_has_the_entry() {
         let dir = TempDir::new();
         let (mut wal, history) = sample_log(&dir);
-        wal.save_commit(end(2, 1));
+        wal.try_save_commit(end(2, 1)).unwrap();
         drop(wal);
         // This is how 0.7.0 writes the file.
         let mut file = File::options().write(true).open(dir.0.join(FILE_NAME)).unwrap();
@@ -286,12 +286,12 @@ mod tests {
         let mut wal = dir.open().unwrap().wal;
         assert!(wal.try_save_commit(end(1, 1)).unwrap_err().no_room);
         fs::remove_file(&path).unwrap();
-        wal.save_commit(end(2, 1));
+        wal.try_save_commit(end(2, 1)).unwrap();
         assert_eq!(read_without_log(&dir).0, Some(end(2, 1)));
 
         fs::remove_file(&path).unwrap();
         wal.check_files().unwrap();
-        wal.save_commit(end(3, 1));
+        wal.try_save_commit(end(3, 1)).unwrap();
         assert_eq!(read_without_log(&dir).0, Some(end(3, 1)));
     }
 }

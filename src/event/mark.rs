@@ -229,10 +229,6 @@ fn push_collapsed(out: &mut Vec<u8>, text: &str) {
     out.truncate(write_at);
 }
 
-// `Life` is the name in earlier releases.
-#[doc(hidden)]
-pub use RunId as Life;
-
 #[cfg(test)]
 mod tests {
     use super::*;

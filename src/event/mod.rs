@@ -8,15 +8,9 @@
 
 // # How to add an event
 //
-// In a fork:
-//
 // 1. Add a variant to `EventKind`, and its text to `line.rs`. The compiler lists the other places to change, except
 //    `cause.rs`, `tools/verify/` and the web page's scripts.
 // 2. Describe it in client/docs/log.md. If the algorithm reports it, add a transcript to `tests/transcripts/`.
-//
-// A release of raft-lab itself must not add a variant (see `wire/mod.rs`). It reports free text instead: `Client`,
-// `Disk`, `Snapshot`, `Fault` or `Error`, or `Reason::Other` for a change of role or term. If the web page must
-// interpret the text, add a template for the text to `notice.rs`, and its JSON form to `client/page/details.rs`.
 
 #[doc(hidden)]
 pub mod advice;
@@ -171,12 +165,3 @@ impl EventKind {
         matches!(self, EventKind::HeartbeatSent { .. } | EventKind::HeartbeatReceived { .. })
     }
 }
-
-// `Fact` is the name in earlier releases.
-#[doc(hidden)]
-pub use EventKind as Fact;
-
-// `pace` is deprecated, and remains under this path for programs written against earlier releases.
-#[doc(hidden)]
-#[path = "../deprecated/pace.rs"]
-pub mod pace;

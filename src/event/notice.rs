@@ -1,8 +1,8 @@
 //! Messages that are sent as plain text, but that a program, such as the web page, must still recognize.
 //!
-//! Log lines of the types CLIENT, DISK, ERROR and FAULT hold only *free text*, that is, any string. New types would
-//! break programs written against earlier releases. Instead, each enum below has a table of templates (see
-//! template.rs). The table generates both the formatter and the parser, so a reworded message is still recognized.
+//! Log lines of the types CLIENT, DISK, ERROR and FAULT hold only *free text*, that is, any string. Saved log output
+//! has nothing but that text. So each enum below has a table of templates (see template.rs), which generates both the
+//! formatter and the parser.
 
 use std::fmt;
 use std::time::Duration;

@@ -5,7 +5,6 @@
 //! The work is done in private modules. This file exports the parts of them that are also useful on their own.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::Event;
 use super::merge::merge_causally;
@@ -49,18 +48,10 @@ pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
     }
 }
 
-/// Adds whole days to the time of day `at`, until it is at most two hours before `previous`. This is `time_after` with
-/// an unused parameter, and remains for programs written against earlier releases.
-pub fn continuous_time(at: Duration, previous: Duration, _is_start: bool) -> Duration {
-    time_after(at, previous)
-}
-
-// `on_its_day` and `days_later` are the names in earlier releases.
-#[doc(hidden)]
-pub use {continuous_time as on_its_day, start_days as days_later};
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::test_util::{assert_linear_time, cpu_time};
 

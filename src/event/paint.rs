@@ -121,10 +121,6 @@ fn skip_code(code_and_text: &str) -> &str {
     chars.as_str()
 }
 
-// `unwanted` is the name in earlier releases.
-#[doc(hidden)]
-pub use is_color_disabled as unwanted;
-
 #[cfg(test)]
 mod tests {
     use super::*;

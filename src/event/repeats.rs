@@ -117,10 +117,6 @@ impl ErrorLimiter {
     }
 }
 
-// `Complaints` is the name in earlier releases.
-#[doc(hidden)]
-pub use ErrorLimiter as Complaints;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -256,10 +256,6 @@ fn describe(request: &Request) -> String {
     }
 }
 
-// `Asked` is the name in earlier releases.
-#[doc(hidden)]
-pub use Routing as Asked;
-
 #[cfg(test)]
 mod tests {
     use super::*;

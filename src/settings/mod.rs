@@ -369,10 +369,6 @@ impl Settings {
     }
 }
 
-// `Wanted` is the name in earlier releases.
-#[doc(hidden)]
-pub use CliAction as Wanted;
-
 #[cfg(test)]
 #[path = "tests.rs"]
 mod tests;

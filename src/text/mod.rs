@@ -48,7 +48,3 @@ pub use time::{TimeOfDay, format_duration};
 pub use token::Tokens;
 pub use value::Word;
 pub(crate) use value::impl_word;
-
-// `Form` and `lasting` are the names in earlier releases.
-#[doc(hidden)]
-pub use self::{FieldCodec as Form, format_duration as lasting};

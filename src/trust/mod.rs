@@ -255,10 +255,6 @@ impl Trust {
     }
 }
 
-// `Standing` is the name in earlier releases.
-#[doc(hidden)]
-pub use SenderTrust as Standing;
-
 #[cfg(test)]
 mod tests {
     use super::*;

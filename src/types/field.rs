@@ -139,7 +139,3 @@ pub fn checksum(digits: &str) -> Option<u32> {
     let sum = hex(digits, 8)?;
     u32::try_from(sum).ok()
 }
-
-// `real_id` is the name in earlier releases.
-#[doc(hidden)]
-pub use parse_entry_id as real_id;

@@ -11,13 +11,10 @@ fn pages() -> BTreeMap<String, String> {
 
 #[test]
 fn readme_links_to_every_page() {
-    // src/README.md links to the second one.
-    const NOT_LINKED: [&str; 2] = ["README.md", "src/deprecated/README.md"];
-
     let readme = read("README.md");
     let mut errors = Vec::new();
     for path in pages().into_keys() {
-        if !NOT_LINKED.contains(&path.as_str()) && !readme.contains(&format!("]({path})")) {
+        if path != "README.md" && !readme.contains(&format!("]({path})")) {
             errors.push(path);
         }
     }

@@ -64,7 +64,6 @@ mod transcripts;
 
 pub use claims::{Claim, Finding, claim_keywords};
 pub use entries::Entries;
-pub(crate) use entries::Sought;
 pub use goal::Score;
 pub use help::{COMMANDS, CommandHelp, NEVER, Support};
 pub use instruction::{Instruction, StubBehaviour};
@@ -102,7 +101,3 @@ impl Inspector {
         self.cluster.nodes.values().map(|node| (node.raft.as_ref(), &node.synced))
     }
 }
-
-// The names in earlier releases.
-#[doc(hidden)]
-pub use self::{LineContent as Said, StubBehaviour as Manner, claim_keywords as fixed_words};

@@ -361,7 +361,3 @@ impl<C> Endpoints<C> {
         &self.all[..self.listed_count]
     }
 }
-
-// The name of `Target` in earlier releases.
-#[doc(hidden)]
-pub use Target as Whom;

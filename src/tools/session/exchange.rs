@@ -59,7 +59,3 @@ pub(super) fn is_rejection(answer: &Answer) -> bool {
         _ => false,
     }
 }
-
-// The name of `ReplyProgress` in earlier releases.
-#[doc(hidden)]
-pub use ReplyProgress as Heard;

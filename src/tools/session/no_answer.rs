@@ -127,7 +127,3 @@ impl fmt::Display for NoAnswer {
         f.write_str(&self.words)
     }
 }
-
-// The name of `NoAnswerKind` in earlier releases.
-#[doc(hidden)]
-pub use NoAnswerKind as Why;

@@ -110,7 +110,3 @@ impl Exchange for IdempotentRequest {
         changes_cluster && self.unanswered_copies > 0
     }
 }
-
-// The names of `IdempotentRequest` and `item_text` in earlier releases.
-#[doc(hidden)]
-pub use self::{IdempotentRequest as Question, item_text as string};

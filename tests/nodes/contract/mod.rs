@@ -13,7 +13,6 @@ mod client_example;
 mod compose;
 mod http;
 mod later_additions;
-mod library;
 mod line_protocol;
 mod programs;
 mod released;

@@ -43,7 +43,3 @@ pub use merged::Logs;
 pub use ordering::LogLine;
 pub use parsed::{FilePlace, Hole};
 pub use reader::{LogReader, MAX_LINES, Unreadable};
-
-// The names in earlier releases.
-#[doc(hidden)]
-pub use self::{LiveChecker as LiveJudge, Verdicts as Judgement, check_properties as judge};
