@@ -247,22 +247,15 @@ impl ClusterConnection {
 
 /// Requests the node's status. With `probe.asks_disk`, also asks how long its current disk sync has been running.
 fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
-    let mut probed = probe_status(probe)?;
+    let (mut connection, status) = connect_with_status(&probe.address, probe.timeout())?;
     if !probe.asks_disk {
-        return Ok(probed);
+        return Ok(Probed { connection, status, syncing: None });
     }
 
-    match probed.connection.request(&Request::Disk, probe.timeout()) {
-        Ok(Answer::Disk { syncing }) => Ok(Probed { syncing: Some(syncing), ..probed }),
-        Err(error) if error.why == NoAnswerKind::Silent => Err(error),
-        // An older node does not support the `disk` request and closes the connection, so reconnect.
-        _ => probe_status(probe),
+    match connection.request(&Request::Disk, probe.timeout())? {
+        Answer::Disk { syncing } => Ok(Probed { connection, status, syncing: Some(syncing) }),
+        other => Err(NoAnswer::from(&other)),
     }
-}
-
-fn probe_status(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
-    let (connection, status) = connect_with_status(&probe.address, probe.timeout())?;
-    Ok(Probed { connection, status, syncing: None })
 }
 
 // Progress messages.

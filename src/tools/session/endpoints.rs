@@ -47,8 +47,6 @@ pub struct Endpoint<C> {
     // What is known from probes.
     latest_probe: ProbeResult<C>,
     pub(super) probe_schedule: ProbeSchedule,
-    /// Whether probes may ask how long the node's current disk sync has been running. Old versions cannot tell.
-    supports_disk_request: bool,
 
     // What has gone wrong during the current request. `forget_problems` clears these fields.
     /// The reason why this endpoint has not served the request: an error, or that it is not the leader.
@@ -87,7 +85,6 @@ impl<C> Endpoint<C> {
             node: None,
             latest_probe: ProbeResult::Unknown,
             probe_schedule: ProbeSchedule::default(),
-            supports_disk_request: true,
             problem: None,
             is_busy_leader: false,
             longest_sync: Duration::ZERO,
@@ -137,7 +134,7 @@ impl<C> Endpoint<C> {
         self.is_busy_leader = false;
     }
 
-    fn record_success(&mut self, probe: &Probe, probed: Probed<C>) {
+    fn record_success(&mut self, probed: Probed<C>) {
         let NodeStatus { node, leader, role, term, .. } = probed.status;
         self.node = Some(node);
 
@@ -153,8 +150,6 @@ impl<C> Endpoint<C> {
 
         if let Some(sync_time) = probed.syncing {
             self.longest_sync = self.longest_sync.max(sync_time);
-        } else if probe.asks_disk {
-            self.supports_disk_request = false;
         }
 
         self.latest_probe = ProbeResult::Succeeded(Box::new(probed));
@@ -212,7 +207,7 @@ impl<C> Endpoints<C> {
         let endpoint = &mut self.all[index];
         let probe = Probe {
             address: endpoint.address.clone(),
-            asks_disk: asks_disk && endpoint.supports_disk_request,
+            asks_disk,
             timeout: endpoint.probe_schedule.next_timeout(),
             started_at: now,
             endpoint: index,
@@ -246,7 +241,7 @@ impl<C> Endpoints<C> {
         match result {
             Ok(probed) => {
                 self.cluster_size = probed.status.size;
-                endpoint.record_success(probe, probed);
+                endpoint.record_success(probed);
             }
             Err(error) => endpoint.record_failure(error),
         }

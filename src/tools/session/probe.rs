@@ -57,8 +57,7 @@ impl Probe {
 pub struct Probed<C> {
     pub connection: C,
     pub status: NodeStatus,
-    /// How long the node's current disk sync has been running. `None` if the probe did not ask, or the node's version
-    /// does not support the `disk` request.
+    /// How long the node's current disk sync has been running. `None` if the probe did not ask.
     pub syncing: Option<Duration>,
 }
 
