@@ -360,10 +360,7 @@ fn read_header(tokens: &mut Tokens) -> Result<Header, TextError> {
     let version = tokens.word("the version")?;
     if version != VERSION {
         // `disk/format.rs` upgrades local files, so a snapshot of another version must come from the leader.
-        let help = match version {
-            "1" => "the leader runs an older version; upgrade it",
-            _ => "the leader runs a newer version; upgrade this node",
-        };
+        let help = "run the same version on all nodes";
         return Err(tokens.error(format_args!("expected format {VERSION}, got {version}; {help}")));
     }
 

@@ -284,7 +284,7 @@ fn impossible_states_are_rejected() {
         (
             "snapshot 2",
             "snapshot 1",
-            "line 1 of the snapshot: expected format 2, got 1; the leader runs an older version; upgrade it",
+            "line 1 of the snapshot: expected format 2, got 1; run the same version on all nodes",
         ),
         ("last=12@4", "last=0@4", "line 1 of the snapshot: last= expected"),
         ("evicted=0", "evicted=13", "line 1 of the snapshot: sessions used at 13"),
