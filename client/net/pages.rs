@@ -22,7 +22,6 @@ use crate::net::connection::Connection;
 use crate::net::faults::selected_node;
 use crate::net::leader::ClusterConnection;
 use crate::net::local_copy;
-use crate::net::status::{DEFAULT_ELECTION_TIMEOUT, query_election_timeout};
 use crate::terminal::options::{Arguments, Audience, Options};
 use crate::terminal::output::{Failure, print, print_stderr};
 
@@ -349,22 +348,5 @@ impl PageReader {
             Answer::Status(status) => Ok(*status),
             other => Err(Failure::Failed(format!("expected a status, got {other}"))),
         }
-    }
-
-    /// Returns whether the connected node, whose current status is `status`, has a working leader.
-    pub fn has_working_leader(&mut self, status: &NodeStatus) -> bool {
-        if status.leads() { !self.is_leader_cut_off(status) } else { status.leader.is_some() }
-    }
-
-    /// Returns true if the connected leader last heard from a majority more than an election timeout ago.
-    fn is_leader_cut_off(&mut self, leader_status: &NodeStatus) -> bool {
-        let Some(since_majority) = leader_status.heard else { return false };
-        // Querying the node's election timeout costs a request, so do it only after the default timeout has passed.
-        if since_majority <= DEFAULT_ELECTION_TIMEOUT {
-            return false;
-        }
-
-        let election_timeout = query_election_timeout(self.connection.route.connection());
-        since_majority > election_timeout
     }
 }

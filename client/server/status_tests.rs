@@ -1,5 +1,7 @@
 //! Tests for the names and explanations of the status fields.
 
+use std::time::Duration;
+
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus};
@@ -11,12 +13,12 @@ use super::*;
 const LEADER: &str = "status node=node_2 role=leader term=1 leader=node_2 last=6@1 commit=6 applied=6 leader-commit=6 \
     snapshot=4@1 log-len=2 log-bytes=200 snapshot-bytes=300 keys=1 peers=node_1:up,node_3:down \
     progress=node_1:7:6,node_3:5:4 heard=0.012 size=3 uptime=618.9 syncs=4 sent=9 untrusted=none \
-    entries=0 entries-per-second=0 sent-bytes=0 queue=0";
+    entries=0 entries-per-second=0 sent-bytes=0 queue=0 syncing=0.0 election-timeout-ms=6000-10000 busy=no";
 /// The status of a pre-candidate that has no connection to either peer.
 const ISOLATED: &str = "status node=node_1 role=pre-candidate term=8 leader=none last=7@8 commit=6 applied=5 \
     leader-commit=6 snapshot=0@0 log-len=7 log-bytes=200 snapshot-bytes=0 keys=1 peers=node_2:down,node_3:down \
     progress=none heard=never size=3 uptime=12.0 syncs=4 sent=9 untrusted=none \
-    entries=0 entries-per-second=0 sent-bytes=0 queue=0";
+    entries=0 entries-per-second=0 sent-bytes=0 queue=0 syncing=0.0 election-timeout-ms=6000-10000 busy=no";
 
 fn parse_status(line: &str) -> NodeStatus {
     match Answer::decode(line) {
@@ -28,12 +30,7 @@ fn parse_status(line: &str) -> NodeStatus {
 /// Returns the status as JSON, and the name and explanation of each field.
 fn json_and_explanations(status: &NodeStatus) -> (String, Vec<(String, String)>) {
     let cluster = Cluster::of_size(3).unwrap();
-    let view = StatusView {
-        status: status.clone(),
-        sync_duration: Some(Duration::ZERO),
-        election_timeout: Duration::from_secs(6),
-        cluster: &cluster,
-    };
+    let view = StatusView { status: status.clone(), cluster: &cluster };
     let explanations = view.fields().map(|field| (field.name, field.explanation));
     (view.json().to_string(), explanations.collect())
 }
@@ -147,10 +144,13 @@ fn isolated_node_claims_nothing_about_the_others() {
 fn leader_has_no_quorum_without_replies_or_with_a_hung_disk() {
     let cluster = Cluster::of_size(3).unwrap();
     let explain_quorum = |contact_age_ms, sync_duration_ms, election_timeout_ms| {
-        let status = NodeStatus { heard: Some(Duration::from_millis(contact_age_ms)), ..parse_status(LEADER) };
-        let (sync_duration, election_timeout) =
-            (Some(Duration::from_millis(sync_duration_ms)), Duration::from_millis(election_timeout_ms));
-        let view = StatusView { status, sync_duration, election_timeout, cluster: &cluster };
+        let status = NodeStatus {
+            heard: Some(Duration::from_millis(contact_age_ms)),
+            syncing: Some(Duration::from_millis(sync_duration_ms)),
+            election_timeout: Some((Duration::from_millis(election_timeout_ms), Duration::MAX)),
+            ..parse_status(LEADER)
+        };
+        let view = StatusView { status, cluster: &cluster };
         assert!(view.explain_quorum().starts_with(&view.has_quorum().to_string()));
         view.explain_quorum()
     };

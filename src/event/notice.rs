@@ -109,38 +109,9 @@ impl NotLeader {
     }
 }
 
-/// Why a node refuses a *local read*, which it would answer from its own state without asking the leader.
-/// `client status` attempts such a read to learn which entry is missing, because the status has no field for that.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NotReady {
-    MissingEntry { id: EntryId },
-}
-
-// Generates `Display` and `NotReady::matching_rows`. Keep the text: released clients read the id from its last word.
-template_table! { NotReady:
-    MissingEntry { id } = ["it is missing committed entry " id];
-}
-
-impl NotReady {
-    pub fn parse(text: &str) -> Option<NotReady> {
-        let (reason, _) = NotReady::matching_rows(text).next()?;
-        Some(reason)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_missing_entry_is_read_only_from_its_own_sentence() {
-        let reason = NotReady::MissingEntry { id: EntryId::new(5, 3) };
-        assert_eq!(NotReady::ROW_COUNT, 1, "each row of the table needs an example here");
-        assert_eq!(reason.to_string(), "it is missing committed entry 5@3");
-        assert_eq!(NotReady::parse(&reason.to_string()), Some(reason));
-        assert_eq!(NotReady::parse("it is still applying 5@3"), None);
-    }
 
     #[test]
     fn every_notice_round_trips() {

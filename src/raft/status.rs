@@ -27,18 +27,34 @@ impl Raft {
     }
 
     /// Returns the nodes whose data this node does not trust, with the reason. An example is a node that has lost its
-    /// data directory. The list includes this node itself if its log and the leader's contradict each other, which a
-    /// restore from backups can cause (`divergence.rs`).
+    /// data directory. The list includes this node itself if its own log has a problem.
     pub fn untrusted(&self) -> Vec<(NodeId, Distrust)> {
         // `registrations` are the log entries that store the id of each node's data directory.
         let mut nodes = self.trust.untrusted(self.log.registrations());
 
-        if self.diverged_at.is_some() {
-            // The node is shown as if it belonged to another cluster, in place of any other reason.
+        if let Some(problem) = self.log_problem() {
+            // Each node appears only once.
             nodes.retain(|(node, _)| *node != self.config.id);
-            nodes.push((self.config.id, Distrust::OtherCluster));
+            nodes.push((self.config.id, problem));
         }
         nodes
+    }
+
+    /// A conflict (`divergence.rs`) comes before a missing entry (`missing_entry.rs`), because a node with a conflict
+    /// accepts no entries at all.
+    fn log_problem(&self) -> Option<Distrust> {
+        if self.diverged_at.is_some() {
+            Some(Distrust::ConflictingLog)
+        } else if self.missing_entry().is_some() {
+            Some(Distrust::MissingEntry)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the minimum and the maximum of the election timeout.
+    pub(crate) fn election_timeout(&self) -> (Duration, Duration) {
+        self.config.election_timeout
     }
 
     /// Returns the time since this node last heard from its leader or, on a leader, from a majority. Returns `None` if

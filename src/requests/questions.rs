@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use crate::raft::Raft;
 use crate::store::Store;
-use crate::types::{ClientId, Distrust, Index, NodeId};
+use crate::types::{ClientId, Index};
 use crate::wire::client::{
     Answer, ErrorCode, Freshness, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request,
 };
-use crate::wire::status::MISSING_ENTRY;
 
 /// The lines of a response, one `Answer` each. They are generated lazily, because a fully encoded response would use
 /// several times the memory.
@@ -36,6 +35,8 @@ pub struct Metrics {
     pub entries_per_second: u64,
     /// The recent peak number of messages and requests queued for one iteration of the raft loop.
     pub queue: u64,
+    /// Whether the node rejects all reads and writes.
+    pub busy: bool,
 }
 
 /// Returns the response to `status`.
@@ -45,6 +46,7 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
     let last = raft.log().last();
     // The last entry that the snapshot covers.
     let snapshot = raft.log().base();
+    let untrusted = raft.untrusted().into_iter().map(|(node, reason)| (node, reason.name().to_owned())).collect();
 
     NodeStatus {
         node: hello.node,
@@ -67,35 +69,18 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
         uptime: metrics.uptime,
         syncs: metrics.syncs,
         sent: metrics.sent,
-        // These fields are optional only because a node of the first release does not send them.
-        untrusted: Some(untrusted(raft)),
+        untrusted: Some(untrusted),
         entries: Some(metrics.entries),
         entries_per_second: Some(metrics.entries_per_second),
         sent_bytes: Some(metrics.sent_bytes),
         queue: Some(metrics.queue),
+        // The raft loop cannot answer during a sync. `slow_disk.rs` does that.
+        syncing: Some(Duration::ZERO),
+        election_timeout: Some(raft.election_timeout()),
+        busy: Some(metrics.busy),
+        cluster: hello.cluster,
+        missing: raft.missing_entry(),
     }
-}
-
-/// Lists the nodes whose data this node does not trust, such as a peer that has lost its data directory. Each node
-/// appears at most once, with a one-word reason.
-fn untrusted(raft: &Raft) -> Vec<(NodeId, String)> {
-    let own_id = raft.hello().node;
-    let distrusted = raft.untrusted();
-    // A node gives this reason for itself if its committed entries conflict with the leader's.
-    let has_conflicting_log = distrusted.contains(&(own_id, Distrust::OtherCluster));
-
-    let mut reasons = Vec::new();
-    for (id, distrust) in distrusted {
-        reasons.push((id, distrust.name().to_owned()));
-    }
-
-    // If a disk fault has destroyed a committed entry, this node lists itself until it has the entry again, or knows
-    // that it is lost. A conflicting log is the more important reason, because such a node accepts no entries at all.
-    if raft.missing_entry().is_some() && !has_conflicting_log {
-        reasons.retain(|(id, _)| *id != own_id);
-        reasons.push((own_id, MISSING_ENTRY.to_owned()));
-    }
-    reasons
 }
 
 /// Returns the response to `session`: the id of a new session, under which a client numbers its writes so that retries

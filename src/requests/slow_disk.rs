@@ -60,6 +60,7 @@ impl CurrentSync {
         }
 
         let mut status = sync.status_before.clone();
+        status.syncing = Some(elapsed);
         status.uptime += elapsed;
 
         // `heard` is the time since the last contact with a leader or a majority, so it grows during the sync. The

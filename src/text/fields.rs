@@ -1,5 +1,5 @@
 //! Looks up the `name=value` fields of a response by name, in any order. This lets a client ignore fields that newer
-//! versions add, and tolerate fields that older versions lack.
+//! versions add, and accept a response without its optional fields.
 //!
 //! A value can have any type that implements [`Word`], the trait for values that are written without spaces. [`Tokens`]
 //! is a cursor in the line that is being parsed.
@@ -36,7 +36,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Parses an optional field, such as one that older versions do not send. Returns `None` if it is absent.
+    /// Parses an optional field. Returns `None` if it is absent.
     pub fn find<T: Word>(&self, name: &str) -> Result<Option<T>, TextError> {
         let Some(value) = self.value(name) else { return Ok(None) };
         match T::read(value) {
@@ -46,7 +46,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Parses a required field. Use this only for fields that every released version sends.
+    /// Parses a required field.
     pub fn read<T: Word>(&self, name: &str) -> Result<T, TextError> {
         let value = self.find(name)?;
         value.ok_or_else(|| self.tokens.error(format_args!("expected {name}, found nothing")))

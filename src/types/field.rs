@@ -24,8 +24,8 @@ impl_word! {
 
     Option<NodeId>:
         "a node like node_1, or none",
-        |out, node| push_optional_node(out, *node),
-        parse_optional_node;
+        push_optional,
+        parse_optional;
 
     Role:
         "follower, pre-candidate, candidate or leader",
@@ -41,6 +41,11 @@ impl_word! {
         "16 hexadecimal digits in lower case",
         |out, cluster| push_hex(out, cluster.0, 16),
         |word| hex(word, 16).map(ClusterId);
+
+    Option<ClusterId>:
+        "16 hexadecimal digits in lower case, or none",
+        push_optional,
+        parse_optional;
 
     ClientId:
         "a session like 17-9f3a01c2d4e5f607, exactly as a node has sent it",
@@ -118,20 +123,20 @@ pub fn named_node(text: &str) -> Option<NodeId> {
     if (1..=MAX_CLUSTER_SIZE).contains(&id) { Some(NodeId(id)) } else { None }
 }
 
-fn push_optional_node(out: &mut String, node: Option<NodeId>) {
-    match node {
-        Some(node) => node.push_value(out),
+fn push_optional<T: Word>(out: &mut String, value: &Option<T>) {
+    match value {
+        Some(value) => value.push_value(out),
         None => out.push_str("none"),
     }
 }
 
-/// Parses a node id, or `none`: `node_1` gives `Some(Some(node))`, `none` gives `Some(None)`, and an error `None`.
-fn parse_optional_node(text: &str) -> Option<Option<NodeId>> {
+/// Parses a value, or `none`: `node_1` gives `Some(Some(node))`, `none` gives `Some(None)`, and an error `None`.
+fn parse_optional<T: Word>(text: &str) -> Option<Option<T>> {
     if text == "none" {
         return Some(None);
     }
-    let node = node_id(text)?;
-    Some(Some(node))
+    let value = T::read(text)?;
+    Some(Some(value))
 }
 
 /// Parses a checksum of 8 hexadecimal digits.

@@ -102,12 +102,14 @@ str_enum! {
     /// The node's disk differs from the registered one.
     OtherDisk "other-disk",
     /// The node's data directory belongs to another cluster.
-    ///
-    /// A node also reports this about itself if its log conflicts with the leader's, as after a restore from backups of
-    /// different ages. That case cannot get its own variant, because released clients reject unknown names.
     OtherCluster "other-cluster",
     /// The entry that readmits the node is not committed yet, or the node does not know that it is.
     BeingReadmitted "being-readmitted",
+    /// The node's committed entries contradict the leader's, as after a restore from backups of different ages. A node
+    /// reports this only about itself.
+    ConflictingLog "conflicting-log",
+    /// A disk fault has destroyed a committed entry, and the node waits for it. A node reports this only about itself.
+    MissingEntry "missing-entry",
 }
 
 /// The handshake: the first line on each connection between nodes, in which the sender identifies itself.

@@ -35,6 +35,9 @@ const REQUESTS: &[&str] = &[
     "fault crash --for 15s",
     "faults",
     "watch past marks",
+    "timers",
+    "cluster",
+    "help",
 ];
 
 const ANSWERS: &[&str] = &[
@@ -44,6 +47,9 @@ const ANSWERS: &[&str] = &[
     "fault delay 2 500ms",
     "end-of-faults",
     "disk syncing=2.3",
+    "timers election-timeout-ms=6000-10000",
+    "cluster id=93564c4b72ec84b5",
+    "cluster id=none",
     "error faults-off this node was started without leave to be broken",
     "unknown 3@1 it may still be committed",
     "unknown 3@1",
@@ -67,7 +73,8 @@ const ANSWERS: &[&str] = &[
     "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 leader-commit=7 snapshot=4@2 \
      log-len=3 log-bytes=400 snapshot-bytes=2345 keys=2 peers=node_2:up,node_3:down progress=node_2:8:7,node_3:1:0 \
      heard=0.012 size=3 uptime=12.3 syncs=5 sent=77 untrusted=node_3:other-disk entries=90 \
-     entries-per-second=20 sent-bytes=800 queue=6",
+     entries-per-second=20 sent-bytes=800 queue=6 syncing=2.3 election-timeout-ms=6000-10000 busy=yes \
+     cluster=93564c4b72ec84b5 missing=5@3",
     "status node=node_1 role=pre-candidate term=0 leader=none last=0@0 commit=0 applied=0 \
      leader-commit=0 snapshot=0@0 log-len=0 log-bytes=0 snapshot-bytes=0 keys=0 peers=none progress=none heard=never \
      size=1 uptime=0.0 syncs=0 sent=0 untrusted=none entries=0 entries-per-second=0 sent-bytes=0 queue=0",
@@ -153,7 +160,7 @@ fn errors_name_the_unknown_command_or_invalid_field() {
             "foo bar",
             "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults, timers, cluster, help or hello",
         ),
-        ("timers now", "error bad-request timers takes no arguments"),
+        ("timers now", "error bad-request timers: expected the end of the line, found \" now\""),
         ("log 5", "error bad-request log: expected from=, found \"5\""),
         (
             "",
@@ -223,27 +230,26 @@ fn unknown_answer_fields_are_ignored() {
 }
 
 #[test]
-fn status_of_older_and_newer_versions_is_parsed() {
+fn status_may_lack_optional_fields_and_have_unknown_ones() {
     let status = |line: &str| match Answer::decode(line) {
         Ok(Answer::Status(status)) => *status,
         other => panic!("{line}: {other:?}"),
     };
-    // A response from the first released version, commit 98df1f8.
-    let old_line = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 leader-commit=110 \
+    let shortest_line = "status node=node_1 role=leader term=1 leader=node_1 last=110@1 commit=110 applied=110 leader-commit=110 \
                  snapshot=0@0 log-len=110 log-bytes=10953 snapshot-bytes=0 keys=2 peers=node_2:up,node_3:up \
                  progress=node_2:111:110,node_3:111:110 heard=0.092 size=3 uptime=3.8 syncs=40 sent=164";
-    let old = status(old_line);
-    assert_eq!((old.sent, &old.untrusted, old.entries, old.queue), (164, &None, None, None));
-    assert_eq!(encode(&Answer::Status(Box::new(old.clone()))), old_line);
+    let shortest = status(shortest_line);
+    assert_eq!((shortest.sent, &shortest.untrusted, shortest.entries, shortest.queue), (164, &None, None, None));
+    assert_eq!(encode(&Answer::Status(Box::new(shortest.clone()))), shortest_line);
 
-    let newer_line = format!("{old_line} untrusted=node_2:new-reason:5@1,node_3:other-disk weight=3 queue=6")
+    let newer_line = format!("{shortest_line} untrusted=node_2:new-reason:5@1,node_3:other-disk weight=3 queue=6")
         .replace("node_2:up,node_3:up", "node_2:slow,node_3:up:3ms")
         .replace("node_2:111:110", "node_2:111:110:probing")
         .replace("status ", "status version=3 ");
     let new = status(&newer_line);
     let reasons = [(NodeId(2), "new-reason".to_string()), (NodeId(3), "other-disk".to_string())];
     assert_eq!((new.untrusted, new.queue), (Some(reasons.into()), Some(6)));
-    assert_eq!((new.peers, new.progress), ([(NodeId(2), false), (NodeId(3), true)].into(), old.progress));
+    assert_eq!((new.peers, new.progress), ([(NodeId(2), false), (NodeId(3), true)].into(), shortest.progress));
 }
 
 #[test]
@@ -271,6 +277,7 @@ fn malformed_answers_are_rejected() {
         ("role=leader", "role=king"),
         ("snapshot=4@2", "snapshot=4@0"),
         (" keys=2", ""),
+        ("6000-10000", "6000"),
         ("node_2:up", "node_2"),
         ("node_2:up", &["node_2:up"; 10].join(",")),
         ("node_2:8:7", "node_2:8"),

@@ -8,7 +8,6 @@ use super::*;
 use crate::test_util::manual;
 use crate::types::Command;
 use crate::wire::client::{Answer, Request};
-use crate::wire::{cluster_id, timers};
 
 static PAGE: LazyLock<String> = LazyLock::new(|| manual::read("client/docs/protocol.md"));
 
@@ -70,13 +69,8 @@ fn snapshot_example_ends_with_append_entries_reply() {
 #[test]
 fn client_requests_are_valid_and_complete() {
     let (text, _) = split_page();
-    let is_request =
-        |line: &str| [timers::REQUEST, cluster_id::REQUEST].contains(&line) || Request::decode(line).is_ok();
-    let is_answer = |line: &str| {
-        timers::election_timeout(line).is_some()
-            || cluster_id::parse_response(line).is_some()
-            || Answer::decode(line).is_ok()
-    };
+    let is_request = |line: &str| Request::decode(line).is_ok();
+    let is_answer = |line: &str| Answer::decode(line).is_ok();
     for line in code_lines(text) {
         assert!(is_request(line) || is_answer(line), "invalid line: {line}");
     }
@@ -93,7 +87,9 @@ fn client_requests_are_valid_and_complete() {
     for request in &requests {
         assert!(is_request(request), "invalid request: {request}");
     }
-    assert_all_kinds_occur([Request::kinds(), vec![timers::REQUEST, cluster_id::REQUEST]].concat(), &requests);
+    // `help` is for people, so it is no part of the reference.
+    let kinds = Request::kinds().into_iter().filter(|kind| *kind != "help").collect();
+    assert_all_kinds_occur(kinds, &requests);
 }
 
 #[test]

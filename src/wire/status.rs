@@ -1,14 +1,14 @@
 //! The response to `status`, which describes a node's state in one line: `status node=node_1 role=… term=4 …`.
 //!
-//! Do not add fields. The current client ignores unknown ones, but the client of the second release rejects them. Add
-//! a separate request instead, like `faults`.
+//! A client ignores unknown fields. Add a new field at the end, and make it optional, because a node that was written
+//! from client/docs/protocol.md may not send it.
 
 use std::str::Split;
 use std::time::Duration;
 
 use crate::text::{Field, FieldCodec, Fields, TextError, Tokens, Word, number};
 use crate::types::field::node_id;
-use crate::types::{Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
+use crate::types::{ClusterId, Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
 /// Generates `NodeStatus` and its wire format from a list of fields. Each has a label on the wire, a name in the
 /// struct, and a type, which determines the format of the value. The fields after `optional:` may be missing.
@@ -99,11 +99,10 @@ status! {
     /// The number of messages sent to peers since startup.
     "sent=" sent: u64,
 
-    // The first released version does not send the following fields.
     optional:
     /// The nodes that this node does not trust, for example because they have lost their data. A node lists itself
-    /// to report a problem with its own data. Each node has a reason: the name of a [`Distrust`] variant,
-    /// `missing-entry` (only for this node), or a reason from a newer version.
+    /// to report a problem with its own data. Each node has a reason: the name of a [`Distrust`] variant, or a reason
+    /// from a newer version.
     "untrusted=" untrusted: Vec<(NodeId, String)>,
     /// The number of entries written to the log since startup. All entries from one iteration of the Raft loop are
     /// written as one batch, with one sync.
@@ -114,6 +113,17 @@ status! {
     "sent-bytes=" sent_bytes: u64,
     /// The peak number of messages and requests in the Raft loop's input queue, over at least the last second.
     "queue=" queue: u64,
+    /// The duration of the disk sync in progress, to a tenth of a second, or zero if there is none. During a sync, the
+    /// other fields show the state before it.
+    "syncing=" syncing: Duration,
+    /// The minimum and the maximum of the election timeout.
+    "election-timeout-ms=" election_timeout: (Duration, Duration),
+    /// Whether the node rejects all reads and writes, because its standard output is read too slowly.
+    "busy=" busy: bool,
+    /// The cluster's id, once the node has committed the entry that sets it.
+    "cluster=" cluster: ClusterId,
+    /// The committed entry that the node has lost, while it waits for that entry.
+    "missing=" missing: EntryId,
 }
 
 /// The encoder (`push`) and the parser (`take`) of all fields, for `Answer::Status` in `client.rs`. That variant holds
@@ -126,8 +136,8 @@ pub(super) const STATUS: FieldCodec<Box<NodeStatus>> = FieldCodec {
     },
 };
 
-/// The reason that a node reports for itself in `untrusted=` while it waits for a committed entry that it has lost.
-pub(crate) const MISSING_ENTRY: &str = "missing-entry";
+/// The text of the error with which a node rejects a request while its status has `busy=yes`.
+pub(crate) const BUSY_REASON: &str = "the node's standard output is read too slowly; try again later";
 
 impl NodeStatus {
     /// Returns true if the node reports that it is the leader.
@@ -136,21 +146,23 @@ impl NodeStatus {
     }
 
     /// Returns true if the node reports that its log conflicts with the leader's.
-    #[doc(hidden)]
     pub fn has_conflicting_log(&self) -> bool {
-        // `Distrust` has no variant for a conflict, so the node lists itself with `OtherCluster` instead.
-        self.distrusts_itself_for(Distrust::OtherCluster.name())
+        self.distrusts_itself_for(Distrust::ConflictingLog)
     }
 
     /// Returns true if the node reports that it is waiting for a committed entry that it has lost.
-    #[doc(hidden)]
     pub fn has_missing_entry(&self) -> bool {
-        self.distrusts_itself_for(MISSING_ENTRY)
+        self.distrusts_itself_for(Distrust::MissingEntry)
     }
 
-    fn distrusts_itself_for(&self, expected: &str) -> bool {
+    /// Returns the reason if the node reports that it rejects all reads and writes.
+    pub fn busy_reason(&self) -> Option<&'static str> {
+        if self.busy == Some(true) { Some(BUSY_REASON) } else { None }
+    }
+
+    fn distrusts_itself_for(&self, expected: Distrust) -> bool {
         let Some(untrusted) = &self.untrusted else { return false };
-        untrusted.iter().any(|(node, reason)| *node == self.node && reason == expected)
+        untrusted.iter().any(|(node, reason)| *node == self.node && reason == expected.name())
     }
 }
 
@@ -252,6 +264,23 @@ impl Word for Duration {
 
     fn read(word: &str) -> Option<Self> {
         parse_seconds(word, 1)
+    }
+}
+
+/// A range in milliseconds, as in `election-timeout-ms=`.
+impl Word for (Duration, Duration) {
+    const LIKE: &'static str = "milliseconds like 6000-10000";
+
+    fn push_value(&self, out: &mut String) {
+        let (min, max) = self;
+        out.push_str(&format!("{}-{}", min.as_millis(), max.as_millis()));
+    }
+
+    fn read(word: &str) -> Option<Self> {
+        let (min, max) = word.split_once('-')?;
+        let min = Duration::from_millis(number(min)?);
+        let max = Duration::from_millis(number(max)?);
+        Some((min, max))
     }
 }
 

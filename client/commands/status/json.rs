@@ -70,7 +70,7 @@ fn node_to_json(polled: &PolledNode, max_commit: Index) -> Json {
             }
             fields.extend(leader_fields(status));
 
-            let syncing_seconds = polled.details.sync_duration.map(|duration| Json::seconds(duration, 1));
+            let syncing_seconds = status.syncing.map(|duration| Json::seconds(duration, 1));
             fields.push(("syncing_seconds", syncing_seconds.into()));
         }
         Err(error) => {
@@ -81,11 +81,13 @@ fn node_to_json(polled: &PolledNode, max_commit: Index) -> Json {
         }
     }
 
-    if let Some(faults) = &polled.details.faults {
+    if let Some(faults) = &polled.faults {
         let fault_texts: Vec<Json> = faults.iter().map(Json::string).collect();
         fields.push(("faults", fault_texts.into()));
     }
-    if let Some(reason) = &polled.details.busy_reason {
+    if let Ok(status) = &polled.status
+        && let Some(reason) = status.busy_reason()
+    {
         fields.push(("busy", Json::string(reason)));
     }
     Json::object(fields)

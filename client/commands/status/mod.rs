@@ -3,8 +3,8 @@
 //! Notes on single nodes follow the table (`notes.rs`). If the cluster as a whole has a problem, the last line names
 //! it. With `--json`, the command prints only JSON (`json.rs`).
 //!
-//! Each node is described by a [`PolledNode`], which holds its status or the reason why it has not answered, and the
-//! `details` that further requests provide.
+//! Each node is described by a [`PolledNode`], which holds its status or the reason why it has not answered, and its
+//! active faults.
 
 mod diagnosis;
 mod json;
@@ -75,16 +75,12 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("status")?;
 
     let mut nodes = poll_all(options)?;
-    // With one address, the user asks about that node alone.
-    let has_several_addresses = nodes.len() > 1;
     for node in &mut nodes {
-        node.query_details();
-        // The JSON has no field for the cluster ID.
-        if has_several_addresses && !arguments.has("--json") {
-            node.query_cluster_id_and_close();
-        }
+        node.query_faults();
     }
 
+    // With one address, the user asks about that node alone.
+    let has_several_addresses = nodes.len() > 1;
     if has_several_addresses && let Some(mismatch) = SizeMismatch::find(options, statuses_of(&nodes)) {
         mismatch.warn(options);
     }
@@ -122,7 +118,7 @@ fn find_cluster_problem(options: &Options, nodes: &[PolledNode]) -> Option<Strin
     let mut answers = Vec::new();
     for node in nodes {
         if let Ok(status) = &node.status {
-            answers.push((status, &node.details));
+            answers.push((status, node.faults.as_deref().unwrap_or_default()));
         }
     }
     // Without any answer, there is nothing to diagnose.
@@ -158,7 +154,7 @@ fn recovery_hint(options: &Options, nodes: &[PolledNode]) -> Option<String> {
 }
 
 fn has_faults(node: &PolledNode) -> bool {
-    node.details.faults.as_ref().is_some_and(|faults| !faults.is_empty())
+    node.faults.as_ref().is_some_and(|faults| !faults.is_empty())
 }
 
 /// Returns the error for the case that no node has answered.

@@ -46,7 +46,7 @@ pub fn collect_notes(options: &Options, nodes: &[PolledNode]) -> String {
 fn describe_injected_faults(options: &Options, nodes: &[PolledNode]) -> String {
     let mut lines = String::new();
     for polled in nodes {
-        let Some(faults) = &polled.details.faults else { continue };
+        let Some(faults) = &polled.faults else { continue };
         for fault in faults {
             lines += &describe_fault(options, polled.node, fault);
         }
@@ -56,7 +56,6 @@ fn describe_injected_faults(options: &Options, nodes: &[PolledNode]) -> String {
 
 /// Returns a line with the leader's throughput and batch sizes, unless the load is low.
 fn describe_load_if_high(leader: &NodeStatus) -> Option<String> {
-    // A node of an old version does not report these four values.
     let entries_per_second = leader.entries_per_second?;
     let longest_queue = leader.queue?;
     let entries_written = leader.entries?;
@@ -79,10 +78,10 @@ fn describe_load_if_high(leader: &NodeStatus) -> Option<String> {
 /// Returns a line for each node that is in a long disk sync, and for each node that rejects all reads and writes.
 fn describe_slow_or_busy_nodes(nodes: &[PolledNode]) -> String {
     let mut lines = String::new();
-    for polled in nodes {
-        let node = polled.node;
+    for status in statuses_of(nodes) {
+        let node = status.node;
 
-        if let Some(sync_duration) = polled.details.sync_duration
+        if let Some(sync_duration) = status.syncing
             && sync_duration > SLOW_SYNC
         {
             let seconds = sync_duration.as_secs_f64();
@@ -90,7 +89,7 @@ fn describe_slow_or_busy_nodes(nodes: &[PolledNode]) -> String {
                 &format!("{node}: slow disk: a sync started {seconds:.1} s ago; the row shows the earlier state\n");
         }
 
-        if let Some(reason) = &polled.details.busy_reason {
+        if let Some(reason) = status.busy_reason() {
             lines += &format!("{node}: busy: {reason}\n");
         }
     }

@@ -14,8 +14,9 @@ use raft_lab::session::endpoints::PROBE_TIMEOUT;
 use raft_lab::text::join_with_and;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::NodeStatus;
+use raft_lab::wire::fault::Fault;
 
-use crate::net::status::{NodeDetails, PolledNode, connect_with_status, statuses_of};
+use crate::net::status::{PolledNode, connect_with_status, statuses_of};
 
 /// A node that has run for a shorter time may still be setting up its connections.
 const STARTUP_TIME: Duration = Duration::from_secs(5);
@@ -86,7 +87,9 @@ fn describe_cluster_id_mismatch(nodes: &[PolledNode]) -> Option<String> {
 fn describe_cluster_ids(nodes: &[PolledNode], label: fn(&PolledNode) -> String) -> Option<String> {
     let mut known_ids = Vec::new();
     for polled in nodes {
-        if let Some(cluster_id) = polled.details.cluster_id {
+        if let Ok(status) = &polled.status
+            && let Some(cluster_id) = status.cluster
+        {
             known_ids.push((label(polled), cluster_id));
         }
     }
@@ -151,7 +154,7 @@ pub fn describe_missing_connections(missing_connections: &MissingConnections) ->
 struct SettledNode<'a> {
     address: &'a str,
     status: &'a NodeStatus,
-    details: &'a NodeDetails,
+    faults: &'a [Fault],
 }
 
 fn find_settled_nodes(nodes: &[PolledNode]) -> Vec<SettledNode<'_>> {
@@ -160,7 +163,8 @@ fn find_settled_nodes(nodes: &[PolledNode]) -> Vec<SettledNode<'_>> {
         if let Ok(status) = &polled.status
             && status.uptime >= STARTUP_TIME
         {
-            settled_nodes.push(SettledNode { address: &polled.address, status, details: &polled.details });
+            let faults = polled.faults.as_deref().unwrap_or_default();
+            settled_nodes.push(SettledNode { address: &polled.address, status, faults });
         }
     }
     settled_nodes
@@ -174,8 +178,7 @@ impl SettledNode<'_> {
     }
 
     fn has_fault_on_link_to(&self, other: &SettledNode) -> bool {
-        let Some(faults) = &self.details.faults else { return false };
-        faults.iter().any(|fault| fault.peers().contains(&other.status.node))
+        self.faults.iter().any(|fault| fault.peers().contains(&other.status.node))
     }
 }
 

@@ -9,7 +9,7 @@
 //! ```text
 //! node_2:other-disk      node_2 is untrusted.
 //! node_2:not-named       node_2's disk is not registered yet. Nothing is lost.
-//! node_1:missing-entry   In node_1's own status: its log has a problem.
+//! node_1:missing-entry   In node_1's own status: its log has a problem. So does `conflicting-log`.
 //! ```
 
 use raft_lab::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP, lost_disk_help};
@@ -68,8 +68,8 @@ fn untrusted_nodes_to_report(status: &NodeStatus) -> Vec<UntrustedNode<'_>> {
         if reason == Some(Distrust::NotNamed) && is_new_cluster(status) {
             continue;
         }
-        // A node lists itself to report a problem with its own log. `describe_log_problems` covers that.
-        if *node == status.node && has_log_problem(status) {
+        // `describe_log_problems` covers these.
+        if matches!(reason, Some(Distrust::ConflictingLog | Distrust::MissingEntry)) {
             continue;
         }
 
@@ -78,7 +78,7 @@ fn untrusted_nodes_to_report(status: &NodeStatus) -> Vec<UntrustedNode<'_>> {
     untrusted_nodes
 }
 
-/// Returns each node that `status` lists as untrusted, with the name of the reason. An old version sends no list.
+/// Returns each node that `status` lists as untrusted, with the name of the reason.
 fn untrusted_list(status: &NodeStatus) -> &[(NodeId, String)] {
     status.untrusted.as_deref().unwrap_or_default()
 }
@@ -136,7 +136,7 @@ fn describe_untrusted_node(
         Some(Distrust::OtherCluster) => warning("has the disk of another cluster", TWO_CLUSTERS_HELP),
         Some(Distrust::BeingReadmitted) => warning("is being readmitted", "wait until the leader has committed that"),
         Some(Distrust::NotNamed) => describe_unregistered_node(options, node, statuses),
-        None => {
+        _ => {
             let problem = format!("is marked {}", untrusted.reason_name);
             warning(&problem, "use a client of the same version as the node")
         }

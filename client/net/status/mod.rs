@@ -1,6 +1,6 @@
 //! Polls the nodes for their status, and draws conclusions from the replies.
 //!
-//! `poll.rs` requests the status of all nodes. `details.rs` asks a node for what its status does not include.
+//! `poll.rs` requests the status of all nodes. `faults.rs` asks a node for its active faults.
 //! `discovery.rs` finds the cluster's addresses, and `size_mismatch.rs` checks their number. This file finds
 //! the leader and the untrusted nodes among the statuses.
 //!
@@ -8,23 +8,34 @@
 //! readmit`, which commits a log entry that registers the new disk. Each status lists the nodes that its sender
 //! distrusts, each with a reason, such as the name of a [`Distrust`].
 
-mod details;
 mod discovery;
+mod faults;
 mod poll;
 mod size_mismatch;
+
+use std::time::Duration;
 
 use raft_lab::types::{Distrust, NodeId};
 use raft_lab::wire::client::NodeStatus;
 
-pub use details::{DEFAULT_ELECTION_TIMEOUT, query_active_faults, query_election_timeout};
 pub use discovery::{discover_cluster, loopback_cluster};
-pub use poll::{NodeDetails, PolledNode, connect_with_status, node_failures, poll_all, poll_node, statuses_of};
+pub use faults::query_active_faults;
+pub use poll::{PolledNode, connect_with_status, node_failures, poll_all, poll_node, statuses_of};
 pub use size_mismatch::SizeMismatch;
+
+/// The lower bound of the default election timeout. It is assumed for a node that does not report its own.
+const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Returns the status of the leader, if any. If several nodes report being leader, picks the one with the highest term,
 /// because the others have been deposed.
 pub fn find_leader_status<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<&'a NodeStatus> {
     statuses.into_iter().filter(|status| status.leads()).max_by_key(|status| status.term)
+}
+
+/// If a leader has not heard from a majority for more than its election timeout, returns for how long.
+pub fn time_cut_off(leader_status: &NodeStatus) -> Option<Duration> {
+    let election_timeout = leader_status.election_timeout.map_or(DEFAULT_ELECTION_TIMEOUT, |(min, _)| min);
+    leader_status.heard.filter(|since_majority| *since_majority > election_timeout)
 }
 
 /// Returns whether the node that has sent `status` has a connection to `peer`.

@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 use raft_lab::session::endpoints::{PROBE_TIMEOUT, next_attempt_timeout};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::types::{ClusterId, EntryId, MAX_CLUSTER_SIZE, NodeId};
+use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 
+use super::faults::query_active_faults;
 use crate::net::connection::{Connection, is_local_error, local_error};
 use crate::os::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
@@ -34,8 +35,9 @@ pub struct PolledNode {
     pub node: NodeId,
     pub address: String,
     pub status: Result<NodeStatus, NoAnswer>,
-    /// Empty until the caller requests them with `query_details`.
-    pub details: NodeDetails,
+    /// The failures that the user has injected into the node, and that are still active. `None` unless the caller has
+    /// requested them with `query_faults`, and the node has answered.
+    pub faults: Option<Vec<Fault>>,
     /// The open connection, for further requests. `None` if the node has not replied.
     pub connection: Option<Connection>,
     /// False once the thread has reported a reply or an early failure. A retry with a longer timeout is then pointless.
@@ -43,6 +45,11 @@ pub struct PolledNode {
 }
 
 impl PolledNode {
+    /// Fills in `self.faults`.
+    pub fn query_faults(&mut self) {
+        self.faults = self.connection.as_mut().and_then(query_active_faults);
+    }
+
     /// Stores the result of the node's thread, which has arrived after `elapsed` of the poll's `timeout`.
     fn record(&mut self, result: Result<(Connection, NodeStatus), NoAnswer>, elapsed: Duration, timeout: Duration) {
         match result {
@@ -57,22 +64,6 @@ impl PolledNode {
             }
         }
     }
-}
-
-/// The parts of a node's state that its status does not include.
-///
-/// A field is `None` if it does not apply, or if the node has not reported it.
-#[derive(Default)]
-pub struct NodeDetails {
-    /// The failures that the user has injected into the node, and that are still active.
-    pub faults: Option<Vec<Fault>>,
-    /// The duration of the current disk sync.
-    pub sync_duration: Option<Duration>,
-    /// The reason why the node rejects all reads and writes.
-    pub busy_reason: Option<String>,
-    /// The committed entry that the node has lost.
-    pub missing_entry: Option<EntryId>,
-    pub cluster_id: Option<ClusterId>,
 }
 
 /// Says which reply, if any, ends a poll without waiting for the other nodes.
@@ -247,7 +238,7 @@ fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: &S
         node: listed_id,
         address: address.to_string(),
         status: Err(NoAnswerKind::Silent.into()),
-        details: NodeDetails::default(),
+        faults: None,
         connection: None,
         may_need_more_time: true,
     }

@@ -23,10 +23,10 @@ use crate::node::limits::{
 use crate::node::replies::reply::Reply;
 use crate::node::replies::{IDLE_BUFFER_BYTES, ReplyWriter};
 use crate::node::sockets::{is_transient, write_with_retry};
-use crate::wire::client::{Answer, ErrorCode, PLAIN_REQUESTS, Request, UNFINISHED_LINE};
+use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
 use crate::wire::linger::linger;
-use crate::wire::{cluster_id, socket, timers};
+use crate::wire::socket;
 
 pub struct Client<'a> {
     conn: &'a Connection,
@@ -73,50 +73,19 @@ impl<'a> Client<'a> {
         self.conn.node.pause_gate.wait_if_paused();
 
         match result {
-            Ok(Line::Complete(line)) => self.dispatch(line),
+            // Ignore blank lines from interactive users.
+            Ok(Line::Complete(line)) if line.trim().is_empty() => Ok(Next::ReadLine),
+            Ok(Line::Complete(line)) => self.serve_request(line),
             Ok(Line::End) => Ok(Next::Close),
 
-            // The client has stalled, or has closed the stream, in the middle of a line.
+            // The client has stalled in the middle of a line.
             Err(LineError::Io(error)) if is_transient(&error) => {
-                self.handle_unfinished_line(reader, &line_timeout_message())
+                self.reject(Answer::error(ErrorCode::BadRequest, &line_timeout_message()))
             }
-            Err(LineError::Cut) => self.handle_unfinished_line(reader, &LineError::Cut.to_string()),
-
             Err(LineError::Io(error)) => Err(error),
+            // This includes a last line without its newline. It may be truncated, and then have a different meaning.
             Err(error) => self.reject(Answer::error(ErrorCode::BadRequest, &error.to_string())),
         }
-    }
-
-    /// Handles a last line that lacks its newline, as with `echo -n`.
-    ///
-    /// A read-only request is served anyway, unless more input is waiting. Any other line is rejected with `reason`,
-    /// because it may be truncated and then have a different meaning.
-    fn handle_unfinished_line(&mut self, reader: &mut LineReader<DeadlineReader>, reason: &str) -> io::Result<Next> {
-        let is_last_line = !reader.stream().has_unread_input();
-        match str::from_utf8(reader.buffered()) {
-            Ok(line) if is_last_line && is_read_only(line) => {
-                self.dispatch(line)?;
-                Ok(Next::Close)
-            }
-            _ => self.reject(Answer::error(ErrorCode::BadRequest, reason)),
-        }
-    }
-
-    /// Serves one line. The *plain* requests `help`, `timers` and `cluster` need no raft loop, and are answered here.
-    fn dispatch(&mut self, line: &str) -> io::Result<Next> {
-        let node = &self.conn.node;
-        match line.trim() {
-            // Ignore blank lines from interactive users.
-            "" => {}
-            "help" => self.write_answer(Answer::Help)?,
-            timers::REQUEST => self.write_text(timers::response(node.election_timeout))?,
-            cluster_id::REQUEST => {
-                let id = node.cluster_id.get().copied();
-                self.write_text(cluster_id::response(id))?;
-            }
-            _ => return self.serve_request(line),
-        }
-        Ok(Next::ReadLine)
     }
 
     fn serve_request(&mut self, line: &str) -> io::Result<Next> {
@@ -218,13 +187,6 @@ impl<'a> Client<'a> {
         Ok(())
     }
 
-    /// Writes an encoded line after all earlier replies.
-    fn write_text(&mut self, line: String) -> io::Result<()> {
-        self.pipelined_replies.wait_until_flushed()?;
-        self.output = line;
-        self.flush(Instant::now())
-    }
-
     /// Writes and clears `output`.
     fn flush(&mut self, reply_started: Instant) -> io::Result<()> {
         let should_retry = |stalled_for| self.should_retry_write(reply_started, stalled_for);
@@ -284,14 +246,6 @@ impl<'a> Client<'a> {
 fn line_timeout_message() -> String {
     let seconds = LINE_TIMEOUT.as_secs();
     format!("{UNFINISHED_LINE_CAUSES}: timed out after {seconds} s {UNFINISHED_LINE}")
-}
-
-/// Returns whether `line` is a valid request that changes no state.
-fn is_read_only(line: &str) -> bool {
-    if PLAIN_REQUESTS.contains(&line) {
-        return true;
-    }
-    Request::decode(line).is_ok_and(|request| !request.is_change())
 }
 
 fn strip_marks(text: &str) -> String {

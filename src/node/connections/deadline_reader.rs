@@ -49,13 +49,6 @@ impl<'a> DeadlineReader<'a> {
         }
     }
 
-    /// Returns whether bytes have arrived that were not read yet.
-    pub fn has_unread_input(&mut self) -> bool {
-        socket::set_read_timeout(self.stream, Some(Duration::ZERO));
-        self.has_socket_timeout = true;
-        self.stream.peek(&mut [0]).is_ok_and(|count| count > 0)
-    }
-
     /// Waits for the start of a line, without a timeout. Meanwhile, the connection may be evicted.
     fn read_between_lines(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.has_socket_timeout {

@@ -69,11 +69,14 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Sends a request to the raft loop and waits for the reply.
+    /// Returns the reply to a request. Most requests go to the raft loop.
     ///
-    /// A slow disk can block the loop in a sync (`fsync`). The four requests named below get a reply even then.
+    /// A slow disk can block the loop in a sync (`fsync`). The requests named below get a reply even then.
     pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
         let result = match request {
+            Request::Help => Ok(Answer::Help.into()),
+            Request::Timers => Ok(Answer::Timers { election_timeout: self.node.election_timeout }.into()),
+            Request::Cluster => Ok(Answer::Cluster { id: self.node.cluster_id.get().copied() }.into()),
             // This asks how long the sync has lasted.
             Request::Disk => {
                 let current_sync = unpoisoned(self.node.current_sync.lock());

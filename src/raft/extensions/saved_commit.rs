@@ -8,7 +8,6 @@
 //! `saved_commit` is `UpTo(index)` if the log is known to be committed up to that index, `Missing` if the log lacks the
 //! saved entry, and `Unknown` if neither is known, for example without a usable file.
 
-use crate::event::notice::NotReady;
 use crate::raft::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
@@ -57,7 +56,7 @@ impl Raft {
 
         match &self.saved_commit {
             SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
-            SavedCommit::Missing(missing) => Some(NotReady::MissingEntry { id: missing.id }.to_string()),
+            SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
             SavedCommit::UpTo(_) => None,
         }
     }

@@ -131,18 +131,14 @@ fn address_of_another_healthy_cluster_is_named() {
     wait_for_only_note(&[own.address(1), other.address(2), own.address(3)], &parts);
 }
 
+/// Each further request would cost a round trip, and could meet the node in another state.
 #[test]
-fn cluster_id_is_requested_last_and_only_from_several_nodes() {
-    let [leader, follower] = [LEADER_STATUS, FOLLOWER_STATUS].map(|status| status.replace(":down", ":up"));
-    let old_node = mock_node(&[&leader], "");
-    let new_node = MockNode::with_status(&follower, |line| match line {
-        "cluster" => reply_line("cluster id=93564c4b72ec84b5"),
-        _ => reply_line("end-of-faults"),
-    });
+fn cluster_ids_come_from_the_statuses() {
+    let node_1 = mock_node(&[&format!("{LEADER_STATUS} cluster=00000000000000a1")], "");
+    let node_2 = mock_node(&[&format!("{FOLLOWER_STATUS} cluster=00000000000000a2")], "");
 
-    notes(&[&old_node.address]);
-    assert!(!old_node.requests().contains(&"cluster".to_string()));
+    let notes = notes(&[&node_1.address, &node_2.address]).concat();
 
-    assert_eq!(notes(&[&old_node.address, &new_node.address]), [""; 0]);
-    assert_eq!(old_node.requests().last().unwrap(), "cluster");
+    assert!(notes.contains("the cluster ID is 00000000000000a1 on node_1, 00000000000000a2 on node_2"), "{notes}");
+    assert_eq!(node_1.requests(), ["status", "faults"]);
 }

@@ -18,12 +18,12 @@ pub const SESSION_REPLY: &str = "session 4-00000000000000aa\n";
 pub const LEADER_STATUS: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
     leader-commit=7 snapshot=0@0 log-len=7 log-bytes=420 snapshot-bytes=0 keys=1 \
     peers=node_2:up,node_3:down progress=node_2:8:6,node_3:8:0 heard=0.250 size=3 uptime=12.3 syncs=4 sent=9 \
-    untrusted=none entries=40 entries-per-second=20 sent-bytes=3000 queue=6";
+    untrusted=none entries=40 entries-per-second=20 sent-bytes=3000 queue=6 syncing=0.0";
 /// The status reply of node_2, a follower in the same cluster.
 pub const FOLLOWER_STATUS: &str = "status node=node_2 role=follower term=3 leader=node_1 last=7@3 commit=6 applied=5 \
     leader-commit=7 snapshot=3@1 log-len=4 log-bytes=240 snapshot-bytes=150 keys=1 \
     peers=node_1:up,node_3:down progress=none heard=0.300 size=3 uptime=2.0 syncs=4 sent=9 \
-    untrusted=none entries=0 entries-per-second=931 sent-bytes=0 queue=0";
+    untrusted=none entries=0 entries-per-second=931 sent-bytes=0 queue=0 syncing=0.0";
 
 /// The client's `--timeout`, in seconds, for tests in which it gives up, and reports what the nodes have answered. A
 /// single stall of the client cannot use it up, because the client does not count a stall of 1.5 s or more. It also

@@ -8,7 +8,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::net::Shutdown;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -146,7 +145,7 @@ fn exam_prints_csv_table() {
 }
 
 #[test]
-fn marked_watch_and_requests_without_newline_are_supported() {
+fn watch_can_include_marks() {
     let cluster = TestCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     for (request, pattern) in [("watch marks", "ok watching node_1"), ("watch past marks", "ok watching node_1 past=#")]
@@ -157,30 +156,6 @@ fn marked_watch_and_requests_without_newline_are_supported() {
         assert!(split_mark(&watcher.read_line().unwrap()).is_some(), "{request}");
     }
     line_protocol::assert_reply(&cluster, 1, "watch marks past", "error bad-request");
-    let send_without_newline = |request: &str| {
-        let mut connection = cluster.connect_or_fail(1);
-        let sent =
-            connection.send_bytes(request.as_bytes()).and_then(|()| connection.stream().shutdown(Shutdown::Write));
-        sent.and_then(|()| connection.read_line()).unwrap()
-    };
-    // A request that only reads may omit its final newline.
-    for (request, pattern) in [
-        ("status", "status node=node_1"),
-        ("log", "#@# \"x\""),
-        ("get \"log\"", "value \"x\""),
-        ("keys", "key \"log\" values=2"),
-        ("help", "*"),
-        ("session", "session #-*"),
-        ("watch", "ok watching node_1"),
-    ] {
-        assert_pattern(&send_without_newline(request), pattern);
-    }
-    // A request that changes state must end with a newline, because it might otherwise be truncated.
-    for request in ["append \"y\"", "put \"a\"", "append-to \"a\" \"b\"", "readmit node_1", "fault heal"] {
-        assert_pattern(&send_without_newline(request), "error bad-request");
-    }
-    // The log contains only the two `x` entries from above, so the rejected requests had no effect.
-    assert_eq!(cluster.wait_for_equal_logs().len(), 2);
 }
 
 #[test]

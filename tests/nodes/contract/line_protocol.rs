@@ -5,6 +5,8 @@
 use std::fs;
 use std::net::Shutdown;
 
+use raft_lab::wire::lines::LineError;
+
 use super::{assert_pattern, matches_pattern};
 use crate::common::{Connection, SLOW_TIMERS, TestCluster};
 
@@ -35,9 +37,10 @@ fn send_and_close(cluster: &TestCluster, node: usize, bytes: &[u8]) -> Vec<Strin
     std::iter::from_fn(next_line).collect()
 }
 
-pub const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_# last=#@# commit=# applied=# \
+const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_# last=#@# commit=# applied=# \
     leader-commit=# snapshot=#@# log-len=# log-bytes=# snapshot-bytes=# keys=# peers=node_#:up,node_#:up progress=* \
-    heard=#.# size=3 uptime=#.# syncs=# sent=# untrusted=* entries=# entries-per-second=# sent-bytes=# queue=#";
+    heard=#.# size=3 uptime=#.# syncs=# sent=# untrusted=* entries=# entries-per-second=# sent-bytes=# queue=# \
+    syncing=#.# election-timeout-ms=#-# busy=no cluster=*";
 
 const LOG_TOPICS: &str =
     "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT TRUNCATE PEER SNAPSHOT FAULT CLIENT DISK ERROR";
@@ -92,6 +95,9 @@ fn requests_keep_their_reply_formats() {
     assert_replies(connection, "status", &[STATUS_PATTERN]);
     assert_replies(connection, "fault heal", &["ok fault"]);
     assert_replies(connection, "faults", &["end-of-faults"]);
+    assert_replies(connection, "disk", &["disk syncing=#.#"]);
+    assert_replies(connection, "timers", &["timers election-timeout-ms=#-#"]);
+    assert_replies(connection, "cluster", &["cluster id=*"]);
     assert_replies(connection, "help", &["help"]);
     // The node must ignore empty lines and accept CRLF, so only `session` gets a reply.
     assert_replies(connection, "\n\nsession\r", &["session #-*"]);
@@ -142,32 +148,18 @@ fn largest_requests_are_accepted_and_keys_are_paged() {
 }
 
 #[test]
-fn only_read_requests_may_omit_final_newline() {
+fn request_without_its_newline_is_rejected() {
     let cluster = TestCluster::start_with(1, &SLOW_TIMERS);
     cluster.wait_for_leader();
     assert_eq!(send_and_close(&cluster, 1, b"append \"x\"\r\nput \"k\" \"a\"\n").len(), 2);
-    for (request, pattern) in [
-        ("status", "status node=node_1"),
-        ("log", "2@1 \"x\""),
-        ("log from=2 local", "2@1 \"x\""),
-        ("get \"k\"", "value \"a\""),
-        ("keys", "key \"k\" values=1"),
-        ("session", "session #-*"),
-        ("help", "help"),
-    ] {
+
+    // Such a line may be truncated. `put "k"` would empty a list, and `log from=1` may be a part of `log from=12`.
+    let writes = ["append \"y\"", "put \"k\"", "append-to \"k\" \"b\"", "readmit node_1", "fault crash"];
+    for request in writes.into_iter().chain(["log from=1", "get \"k\"", "status", "watch", "help", "hel"]) {
         let reply = send_and_close(&cluster, 1, request.as_bytes());
-        assert!(reply.first().is_some_and(|first| matches_pattern(first, pattern)), "{request}: {reply:?}");
+        assert_eq!(reply, [format!("error bad-request {}", LineError::Cut)], "{request}");
     }
-    let mut watcher = cluster.connect_or_fail(1);
-    let sent = watcher.send_bytes(b"watch").and_then(|()| watcher.stream().shutdown(Shutdown::Write));
-    assert!(sent.is_ok() && watcher.read_line().is_ok_and(|line| line == "ok watching node_1"));
-    // Without a newline, the node must reject requests that change state, and read requests that are truncated.
-    for request in
-        ["append \"y\"", "put \"k\"", "append-to \"k\" \"b\"", "readmit node_1", "fault crash", "log from=2 lo", "hel"]
-    {
-        let reply = send_and_close(&cluster, 1, request.as_bytes());
-        assert!(matches!(&reply[..], [reply] if matches_pattern(reply, "error bad-request")), "{request}: {reply:?}");
-    }
+
     let replies = send_and_close(&cluster, 1, b"log\nget \"k\"\n");
     assert!(replies.len() == 4 && replies[2] == "value \"a\"", "the rejected writes must have no effect: {replies:?}");
 }

@@ -14,11 +14,11 @@ mod compose;
 mod http;
 mod later_additions;
 mod line_protocol;
+mod other_nodes;
 mod programs;
 mod released;
 mod stories;
 mod verdicts;
-mod versions;
 
 /// The expected output of `node --version`. Only the version number may change between releases.
 const NODE_VERSION_OUTPUT: &str = concat!("node (raft-lab) ", env!("CARGO_PKG_VERSION"), "\n");

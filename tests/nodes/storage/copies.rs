@@ -49,6 +49,8 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     cluster.start_node(3);
     let conflict_error = format!("leader node_{leader} has a conflicting log");
     cluster.wait_for_log_lines(3, &conflict_error, 1);
+    let json = client_harness::run_client(&[&cluster.peer_list()], &["status", "--json"]);
+    assert!(client_harness::utf8(&json.stdout).contains(r#""node_3":"conflicting-log""#), "{json:?}");
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let stdout = client_harness::utf8(&status.stdout);
     assert!(

@@ -136,6 +136,8 @@ fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lag
     let stdout = client_harness::utf8(&status.stdout);
     assert!(stdout.contains(&format!("\nnode_{damaged} is missing a committed entry")), "{stdout}");
     assert!(!stdout.contains("missing-entry"), "{stdout}");
+    let missing = cluster.wait_until("the node reports its status", || cluster.status(damaged)).missing;
+    assert_eq!(missing.map(|id| id.to_string()), Some(entry.to_string()));
 
     let stopped: Vec<usize> = (1..=cluster.size()).filter(|node| !cluster.is_running(*node)).collect();
     stopped.into_iter().for_each(|node| cluster.start_node(node));

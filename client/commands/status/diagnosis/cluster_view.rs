@@ -12,7 +12,7 @@ use raft_lab::types::{EntryId, NodeId, Term, majority};
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::{Fault, Held};
 
-use crate::net::status::{NodeDetails, find_leader_status, is_connected_to, untrusted_nodes};
+use crate::net::status::{find_leader_status, is_connected_to, untrusted_nodes};
 
 /// What is known about the nodes that have not answered the status request.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -27,8 +27,8 @@ pub enum AbsentNodes {
 
 /// The state of the nodes and their links, inferred from the answers to the status request.
 pub struct ClusterView<'a> {
-    /// One element for each node that has answered.
-    answers: &'a [(&'a NodeStatus, &'a NodeDetails)],
+    /// The status and the active faults of each node that has answered.
+    answers: &'a [(&'a NodeStatus, &'a [Fault])],
     /// The statuses in `answers`.
     pub statuses: Vec<&'a NodeStatus>,
     pub absent: AbsentNodes,
@@ -46,7 +46,7 @@ pub struct ClusterView<'a> {
 // What the answers say.
 impl<'a> ClusterView<'a> {
     /// `answers` must not be empty.
-    pub fn new(answers: &'a [(&'a NodeStatus, &'a NodeDetails)], absent: AbsentNodes) -> ClusterView<'a> {
+    pub fn new(answers: &'a [(&'a NodeStatus, &'a [Fault])], absent: AbsentNodes) -> ClusterView<'a> {
         let statuses: Vec<&NodeStatus> = answers.iter().map(|(status, _)| *status).collect();
         let size = statuses[0].size;
         let quorum = majority(size as usize);
@@ -70,16 +70,10 @@ impl<'a> ClusterView<'a> {
         self.statuses.iter().copied().find(|status| status.node == node)
     }
 
-    /// Returns what the node has reported besides its status, or `None` if it has not answered.
-    pub fn details(&self, node: NodeId) -> Option<&NodeDetails> {
-        let (_, details) = self.answers.iter().find(|(status, _)| status.node == node)?;
-        Some(details)
-    }
-
     /// Returns the faults that the user has injected into the node, as far as they are known.
     pub fn faults(&self, node: NodeId) -> &[Fault] {
-        let Some(details) = self.details(node) else { return &[] };
-        details.faults.as_deref().unwrap_or_default()
+        let Some((_, faults)) = self.answers.iter().find(|(status, _)| status.node == node) else { return &[] };
+        faults
     }
 
     pub fn answering_node_count(&self) -> usize {
@@ -202,7 +196,7 @@ impl ClusterView<'_> {
     /// A damaged log file can lose a committed entry. The node then waits to get it back. Meanwhile, it does not
     /// campaign, and votes as if it still had the entry. See `src/raft/extensions/missing_entry.rs`.
     fn unrecovered_entry(&self, node: NodeId) -> Option<EntryId> {
-        let lost_entry = self.details(node)?.missing_entry?;
+        let lost_entry = self.status(node)?.missing?;
 
         // If the node can ask all peers, its wait ends soon: it either recovers the entry or finds that no node has it.
         let unavailable_peers = self.nodes_where(|peer| !self.can_cooperate(node, peer));

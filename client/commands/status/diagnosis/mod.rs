@@ -24,18 +24,17 @@ pub use self::cluster_view::AbsentNodes;
 use self::cluster_view::ClusterView;
 use crate::net::advice::describe_data_loss;
 use crate::net::faults::join_nodes;
-use crate::net::status::NodeDetails;
 
 /// Returns a message with the most important reason why the cluster cannot commit. The message starts with "Cannot
 /// commit yet" only if the problem can go away by itself.
 ///
-/// `answers` has one element for each node that answered the status request, and `absent` says what is known about the
-/// other nodes. `hint` tells the user how to make more nodes reachable. It is shown only in case 3 above.
+/// `answers` has the status and the active faults of each node that has answered, and `absent` says what is known about
+/// the other nodes. `hint` tells the user how to make more nodes reachable. It is shown only in case 3 above.
 ///
 /// Nodes and links are assumed to work unless `answers` shows otherwise. A result of `None` therefore does not prove
 /// that the cluster is healthy.
 pub fn find_commit_problem(
-    answers: &[(&NodeStatus, &NodeDetails)],
+    answers: &[(&NodeStatus, &[Fault])],
     absent: AbsentNodes,
     hint: Option<&str>,
 ) -> Option<String> {
@@ -90,8 +89,7 @@ fn describe_too_few_answers(cluster: &ClusterView) -> String {
 /// Returns a message if the leader has answered that it is busy, which means that it rejects all reads and writes.
 fn describe_leader_if_busy(cluster: &ClusterView) -> Option<String> {
     let leader = cluster.leader_of_max_term()?;
-    let details = cluster.details(leader)?;
-    let reason = details.busy_reason.as_ref()?;
+    let reason = cluster.status(leader)?.busy_reason()?;
     Some(format!("Cannot commit: {leader} is the leader, but it is busy: {reason}."))
 }
 
@@ -184,7 +182,7 @@ mod tests {
     /// For example, `2 follower 4 1 13` means that node_2 follows node_1 in term 4, and is connected to node_1 and
     /// node_3. `-` means none. LAST is the last log entry, as `index@term`. UNTRUSTED is a list of `node:reason` pairs.
     /// If a node lists itself as `missing-entry`, the entry that it has lost is 5@1.
-    fn parse_answer(size: u64, text: &str) -> (NodeStatus, NodeDetails) {
+    fn parse_answer(size: u64, text: &str) -> (NodeStatus, Vec<Fault>) {
         let mut parts = text.split(", ");
         let words: Vec<_> = parts.next().unwrap().split(' ').collect();
         let [node, role, term, leader, connected, ..] = words[..] else { panic!("{text}") };
@@ -198,16 +196,13 @@ mod tests {
              leader-commit=1 snapshot=0@0 log-len=1 log-bytes=1 snapshot-bytes=0 keys=0 peers={peers} progress=none \
              heard=never size={size} uptime=1.0 syncs=1 sent=1 untrusted={untrusted}"
         );
-        let Ok(Answer::Status(status)) = Answer::decode(&line) else { panic!("{line}") };
+        let Ok(Answer::Status(mut status)) = Answer::decode(&line) else { panic!("{line}") };
         let parse_fault = |text| match Request::decode(&format!("fault {text}")) {
             Ok(Request::Fault(fault)) => fault,
             _ => panic!("{text}"),
         };
-        let missing_entry = status.has_missing_entry().then_some(EntryId::new(5, 1));
-        (
-            *status,
-            NodeDetails { faults: Some(parts.map(parse_fault).collect()), missing_entry, ..NodeDetails::default() },
-        )
+        status.missing = status.has_missing_entry().then_some(EntryId::new(5, 1));
+        (*status, parts.map(parse_fault).collect())
     }
 
     /// Asserts that each case gets the `expected` diagnosis. A case is (cluster size, state of the absent nodes,
@@ -216,7 +211,7 @@ mod tests {
     fn assert_diagnosis(expected: Option<&str>, cases: &[(u64, AbsentNodes, &str)]) {
         for (size, absent, text) in cases {
             let parsed: Vec<_> = text.split(" | ").map(|text| parse_answer(*size, text)).collect();
-            let answers: Vec<_> = parsed.iter().map(|(status, details)| (status, details)).collect();
+            let answers: Vec<_> = parsed.iter().map(|(status, faults)| (status, &faults[..])).collect();
             assert_eq!(find_commit_problem(&answers, *absent, Some("HINT")).as_deref(), expected, "{absent:?}: {text}");
         }
     }
@@ -292,7 +287,7 @@ mod tests {
                 "node_2 and node_3 are not trusted",
             ),
             (
-                "1 leader 4 1 2 | 2 follower 4 1 1 1@1 node_2:other-cluster",
+                "1 leader 4 1 2 | 2 follower 4 1 1 1@1 node_2:conflicting-log",
                 "node_2 is in conflict with the leader's log",
             ),
         ] {
