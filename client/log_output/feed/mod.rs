@@ -24,7 +24,7 @@ use std::time::{Duration, Instant, SystemTime};
 use raft_lab::session::endpoints::next_attempt_timeout;
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::NodeId;
-use raft_lab::wire::client::{Answer, ErrorCode, Request};
+use raft_lab::wire::client::{Answer, Request};
 
 use crate::net::connection::Connection;
 use crate::os::thread::start_thread;
@@ -222,22 +222,7 @@ impl Watcher {
     }
 
     /// Connects, and requests the log stream. Returns the connection and the node's answer.
-    ///
-    /// An older node rejects unknown options and closes the connection, so this function retries with fewer options.
-    /// Nodes of raft-lab's second release support only `past`, and those of its first release support neither option.
     fn subscribe(&mut self, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
-        for request in [Request::Watch { past: true, marks: true }, Request::Watch { past: true, marks: false }] {
-            let (connection, answer) = self.connect_and_request(&request, timeout)?;
-            let is_rejected = matches!(answer, Answer::Error { code: ErrorCode::BadRequest, .. });
-            if !is_rejected {
-                return Ok((connection, answer));
-            }
-        }
-
-        self.connect_and_request(&Request::Watch { past: false, marks: false }, timeout)
-    }
-
-    fn connect_and_request(&mut self, request: &Request, timeout: Duration) -> Result<(Connection, Answer), NoAnswer> {
         let mut connection = match Connection::open(&self.address, timeout) {
             Ok(connection) => connection,
             Err(error) => {
@@ -249,7 +234,7 @@ impl Watcher {
             }
         };
 
-        let answer = connection.request(request, timeout)?;
+        let answer = connection.request(&Request::Watch { past: true, marks: true }, timeout)?;
         Ok((connection, answer))
     }
 
