@@ -48,7 +48,7 @@ fn only_the_web_page_ignores_an_unknown_query() {
     for path in ["/", "/page/saved.html", "/page/page.js", "/page/page.css"] {
         assert_eq!(rejection(path), None, "{path}");
     }
-    for path in ["/keys", "/keys/a", "/admin/status", "/admin/cluster", "/events", "/page/news"] {
+    for path in ["/keys", "/keys/a", "/admin/status", "/admin/cluster", "/page/news"] {
         assert!(rejection(path).is_some_and(|body| body.contains(" as the query, got ")), "{path}");
     }
 }

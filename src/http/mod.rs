@@ -32,7 +32,7 @@ pub use limits::{
     BODY_TIMEOUT, HEAD_TIMEOUT, IDLE_TIMEOUT, MAX_BODY, MAX_CONNECTIONS, MAX_FIELDS, MAX_HEAD, MAX_REQUEST_LINE,
     RESPONSE_TIMEOUT,
 };
-pub use response::{Response, Stream};
+pub use response::Response;
 
 /// The request handler of a server.
 pub trait Service {

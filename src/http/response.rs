@@ -1,31 +1,15 @@
 //! An HTTP response, and its encoding.
 
-use std::io;
-
 use super::date;
 
 /// The status of a response that has neither a body nor a Content-Length.
 const NO_CONTENT: u16 = 204;
-
-/// A function that produces a streamed body. The server calls it at most once (never for HEAD), and passes it a
-/// function that writes bytes to the client. It returns when the body is complete or a write fails. For example:
-///
-/// ```text
-/// Box::new(|write| {
-///     write(b"first piece")?;
-///     write(b"second piece")
-/// })
-/// ```
-pub type Stream = Box<dyn FnOnce(&mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> + Send>;
 
 pub struct Response {
     pub status: u16,
     /// The headers, as names and values.
     pub fields: Vec<(&'static str, String)>,
     pub body: String,
-    /// If set, this function produces the body piece by piece, on the connection's thread. The length of such a body is
-    /// unknown, so closing the connection marks its end.
-    pub stream: Option<Stream>,
 }
 
 /// What happens to the connection after a response.
@@ -37,12 +21,7 @@ pub(super) enum Connection {
 
 impl Response {
     pub fn new(status: u16, body: String) -> Response {
-        Response { status, fields: Vec::new(), body, stream: None }
-    }
-
-    /// Creates a 200 response with a streamed body.
-    pub fn streaming(stream: Stream) -> Response {
-        Response { stream: Some(stream), ..Response::new(200, String::new()) }
+        Response { status, fields: Vec::new(), body }
     }
 
     /// Adds a header.
@@ -70,7 +49,7 @@ impl Response {
             head.push_str(&format!("{name}: {value}\r\n"));
         }
 
-        if self.status != NO_CONTENT && self.stream.is_none() {
+        if self.status != NO_CONTENT {
             head.push_str(&format!("Content-Length: {}\r\n", self.body.len()));
         }
         if connection == Connection::Close {

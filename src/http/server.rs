@@ -128,9 +128,7 @@ fn serve_next(
         Err(refusal) => refusal,
     };
 
-    // A streamed body has no Content-Length, so only closing the connection can end it.
-    let is_streamed = response.stream.is_some();
-    let must_close = head.wants_close() || leaves_body_unread || is_streamed;
+    let must_close = head.wants_close() || leaves_body_unread;
     let connection = if must_close { Connection::Close } else { Connection::KeepOpen };
 
     write_response(input.source, &head, response, connection).map_err(|_| ReadError::Closed)?;
@@ -167,17 +165,10 @@ fn write_response(
     // The response to the method HEAD has the usual headers, but no body.
     let omits_body = request.method == "HEAD";
     let bytes = if omits_body { response.encode_head(connection) } else { response.encode(connection) };
-    // For a streamed body, `response.stream` is the function that produces it.
-    let produce_body = if omits_body { None } else { response.stream.take() };
     // `bytes` has a copy of the body. Free the original, because a slow client may take long to read it.
     drop(response);
 
-    write_with_timeout(stream, &bytes, RESPONSE_TIMEOUT)?;
-    if let Some(produce_body) = produce_body {
-        let mut write_chunk = |chunk: &[u8]| write_with_timeout(stream, chunk, RESPONSE_TIMEOUT);
-        produce_body(&mut write_chunk)?;
-    }
-    Ok(())
+    write_with_timeout(stream, &bytes, RESPONSE_TIMEOUT)
 }
 
 /// Writes all of `bytes` within `timeout`. The deadline covers all writes, so a slow client cannot block the thread

@@ -242,7 +242,7 @@ fn random_input_does_not_panic() {
 }
 
 /// A service that echoes each request, and records it in the shared list. Its `admit` method rejects the path `/admit`.
-/// The response to `/stream` stays open until a client requests `/end`.
+/// The response to `/slow` waits until a client requests `/end`.
 struct Echo(Arc<Mutex<Vec<String>>>);
 
 impl Service for Echo {
@@ -256,14 +256,12 @@ impl Service for Echo {
     fn answer(&self, head: &Head, body: Vec<u8>, (): ()) -> Response {
         let echo = format!("{} {} {}", head.method, head.path, String::from_utf8_lossy(&body));
         self.0.lock().unwrap().push(echo.clone());
-        let history = self.0.clone();
         match head.path.as_str() {
             "/nothing" => Response::new(204, String::new()),
-            "/stream" => Response::streaming(Box::new(move |write| {
-                write(b"begun ")?;
-                wait_until(|| history.lock().unwrap().iter().any(|echo| echo.contains("/end")));
-                write(b"ended")
-            })),
+            "/slow" => {
+                wait_until(|| self.0.lock().unwrap().iter().any(|echo| echo.contains("/end")));
+                Response::new(200, echo)
+            }
             _ => Response::new(200, echo),
         }
     }
@@ -282,14 +280,16 @@ struct Server {
     address: std::net::SocketAddr,
     /// The server's pool of connection slots. Each open connection holds one.
     slots: Arc<Slots>,
+    service: Arc<Echo>,
 }
 
 fn server() -> Server {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (address, slots) = (listener.local_addr().unwrap(), Slots::new(SLOTS));
-    let shared = slots.clone();
-    thread::spawn(move || serve(&listener, &Arc::new(Echo(Arc::default())), &shared));
-    Server { address, slots }
+    let service = Arc::new(Echo(Arc::default()));
+    let server = Server { address, slots: slots.clone(), service: service.clone() };
+    thread::spawn(move || serve(&listener, &service, &slots));
+    server
 }
 
 /// Connects to the server and sends `bytes`.
@@ -421,17 +421,15 @@ fn a_full_server_evicts_an_idle_connection_or_responds_503() {
     assert_eq!(statuses(&send_request(&server, "GET / HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
 }
 
-/// A connection with a streamed response is not idle, so it is never evicted.
 #[test]
-fn a_streaming_connection_is_not_evicted() {
+fn connection_that_waits_for_its_response_is_not_evicted() {
     let server = server();
-    let mut stream = connect(&server, "GET /stream HTTP/1.1\r\nHost: h\r\n\r\n");
-    wait_until(|| server.slots.taken() == 1);
-    read_until(&mut stream, "\r\n\r\nbegun ");
+    let stream = connect(&server, "GET /slow HTTP/1.0\r\nHost: h\r\n\r\n");
+    wait_until(|| !server.service.0.lock().unwrap().is_empty());
     let _idle: Vec<_> = (0..SLOTS + 10).map(|_| TcpStream::connect(server.address).unwrap()).collect();
     wait_until(|| server.slots.taken() == SLOTS);
     assert_eq!(statuses(&send_request(&server, "GET /end HTTP/1.0\r\nHost: h\r\n\r\n")), ["200"]);
-    assert_eq!(read_to_end(stream), "ended");
+    assert_eq!(statuses(&read_to_end(stream)), ["200"]);
 }
 
 /// Opens one connection per request, like ApacheBench or a student's web page. The clients outnumber the slots.

@@ -1,10 +1,6 @@
 //! Backward-compatibility tests for the HTTP API of `client web`: routes, status codes, headers and JSON members.
 //! Headers are compared with patterns, in which `#` matches a number.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
-
-use super::line_protocol::assert_log_line;
 use super::{assert_json_members, assert_pattern};
 use crate::common::web::{Response, WebServer};
 use crate::common::{SLOW_TIMERS, TestCluster};
@@ -110,20 +106,10 @@ fn admin_routes_report_node_status() {
 }
 
 #[test]
-fn event_stream_and_admin_actions_keep_their_format() {
+fn buttons_of_the_page_report_their_outcome() {
     let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &["--timeout", "5"]);
-    let mut stream = TcpStream::connect(web.address(1)).unwrap_or_else(|error| panic!("{error}"));
-    stream.write_all(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap_or_else(|error| panic!("{error}"));
-    // The stream starts with a `hello` event. The line after the event's name contains its data.
-    let mut events = BufReader::new(stream).lines().map_while(Result::ok).skip_while(|line| line != "event: hello");
-    let hello = events.nth(1).unwrap_or_default();
-    assert!(hello.starts_with("data: {"), "{hello}");
-    assert_json_members(&hello, "run size replay resumed revive");
-    let line = events.find(|line| line.contains(" node_")).unwrap_or_default();
-    assert_log_line(line.trim_start_matches("data: "));
-    assert!(!line.contains('#'), "the event stream must omit the `#…` checksum suffix: {line}");
 
     assert!(web.get(1, "/").expect_status(200).body.contains("<html"));
     assert_json_members(&web.post(1, "/admin/append", r#"{"text":"SET 5"}"#).expect_status(200).body, "entry");

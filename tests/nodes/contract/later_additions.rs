@@ -11,7 +11,7 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::Stdio;
 
-use super::line_protocol::{self, assert_log_line};
+use super::line_protocol;
 use super::programs::{client_command, expect_exit, node_command, run_until_first_log_line, run_with_stdin, utf8};
 use super::{NODE_VERSION_OUTPUT, assert_pattern, matches_pattern};
 use crate::common::web::WebServer;
@@ -159,22 +159,8 @@ fn watch_can_include_marks() {
 }
 
 #[test]
-fn web_server_accepts_ip_as_host_and_resumes_event_stream() {
+fn web_server_accepts_ip_as_host() {
     let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let web = WebServer::start(&cluster, &[]);
     web.request(1, "GET", "/keys", &[("Host", "192.168.7.7:8080")], "").expect_status(200);
-    let open_event_stream = |extra_header: &str| {
-        let mut stream = std::net::TcpStream::connect(web.address(1)).unwrap();
-        let request = format!("GET /events HTTP/1.1\r\nHost: localhost\r\n{extra_header}\r\n");
-        std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
-        BufReader::new(stream).lines().map_while(Result::ok)
-    };
-    let mut events = open_event_stream("");
-    let line = events.find(|line| line.starts_with("data: ") && line.contains(" node_")).unwrap_or_default();
-    assert_log_line(line.trim_start_matches("data: "));
-    assert!(split_mark(&line).is_none(), "{line}");
-    let event_id = events.find_map(|line| Some(line.strip_prefix("id: ")?.to_string())).unwrap_or_default();
-    let hello_after_reconnect =
-        open_event_stream(&format!("Last-Event-ID: {event_id}\r\n")).find(|line| line.contains("\"resumed\":"));
-    assert!(hello_after_reconnect.is_some_and(|hello| hello.contains("\"resumed\":true")), "{event_id}");
 }

@@ -1,8 +1,8 @@
 //! Tests the nodes' log output under load.
 //!
 //! A node normally prints one APPEND line and one COMMIT line for each entry. If its standard output is read too
-//! slowly, it merges the lines of several entries. A leader whose output stays blocked must exit. `client watch` and
-//! the HTTP stream `/events` relay the output, and must either keep up or report how many lines they skip.
+//! slowly, it merges the lines of several entries. A leader whose output stays blocked must exit. `client watch`
+//! relays the output, and must either keep up or report how many lines it skips.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
@@ -19,8 +19,7 @@ use raft_lab::verify::logs::{LogReader, Verdict, check_properties};
 use crate::common::proxy::Proxy;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
-use crate::common::web::WebServer;
-use crate::common::{Connection, KillOnDrop, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, wait_until};
+use crate::common::{KillOnDrop, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, wait_until};
 
 const NO_SNAPSHOTS_SLOW_TIMERS: [(&str, &str); 3] =
     [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
@@ -242,9 +241,6 @@ fn leader_with_blocked_output_is_reported_and_exits() -> io::Result<()> {
 fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Result<()> {
     const ITEM_COUNT: usize = 10_000;
     let cluster = TestCluster::start_with(3, &[("COLOR", "always"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]]);
-    let web = WebServer::start(&cluster, &[]);
-    let mut event_stream = Connection::open(web.address(1))?;
-    event_stream.send_bytes(b"GET /events HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
     #[cfg(unix)] // `Terminal` needs a pseudo-terminal
     let terminal = Terminal::start(&["--cluster", &cluster.peer_list(), "watch"]);
     let file = cluster.data_dir(1).with_file_name("watch.log");
@@ -256,7 +252,6 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     for node_prefix in (1..=3).map(|node| format!(" node_{node} t")) {
         wait_until("the file has a line of the node", read_file, |text| text.contains(&node_prefix));
         assert!(pipe_lines.any(|line| line.contains(&node_prefix)));
-        while !event_stream.read_line()?.contains(&node_prefix) {}
     }
     #[cfg(unix)]
     terminal.wait_for_row(0, &["HEARTBEAT"]);
@@ -264,7 +259,6 @@ fn fast_watchers_get_all_lines_and_slow_ones_report_skipped_lines() -> io::Resul
     append_items(&cluster, 0..ITEM_COUNT);
     cluster.append("the end");
     // Each string has six lines: APPEND and COMMIT on each of three nodes.
-    assert_eq!(count_item_lines(std::iter::from_fn(|| event_stream.read_line().ok())), Some(6 * ITEM_COUNT));
     let lines_in_file =
         cluster.wait_until("the file has the last commits", || count_item_lines(read_file().lines().map(String::from)));
     assert_eq!((lines_in_file, stop_and_count_skipped(file_watch)), (6 * ITEM_COUNT, 0));

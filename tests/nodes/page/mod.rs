@@ -307,16 +307,12 @@ fn page_shows_lost_connection_and_resumes_without_gaps() {
     proxy.repair();
     browser.wait_until(&shown_committed_on("during the cut", 3));
     browser.wait_until("document.querySelector('#alert').hidden && !document.querySelector('#ladder tr.silence')");
-    // The page must have resumed its stream instead of starting over, so its first line is still the same object.
+    // The page must have resumed instead of starting over, so its first line is still the same object.
     assert_eq!(browser.eval("Page.oldest === Page.run.tape.lines[0]"), "true");
-    // Check that the page has neither lost nor duplicated a line: read a second stream from the beginning, and compare.
-    browser.run_script(
-        "Page.second = [];
-         new EventSource('events').onmessage = event => Page.second.push(...event.data.split('\\n'))",
-    );
-    browser.wait_until(
-        "Page.second.length && Page.second.sort().join('|') === Page.run.tape.lines.map(l => l.raw).sort().join('|')",
-    );
+    // Check that the page has neither lost nor duplicated a line: read the lines again from the beginning, and compare.
+    browser.run_script("Page.second = []; Page.followNews(news => Page.second.push(...news.lines), () => {})");
+    let texts = |lines| format!("{lines}.map(line => line.raw).sort().join('|')");
+    browser.wait_until(&format!("Page.second.length && {} === {}", texts("Page.second"), texts("Page.run.tape.lines")));
 }
 
 /// If `client cluster` serves the page, the Start button restarts a stopped node. If `client web` serves it, the page
