@@ -97,7 +97,7 @@ fn mutated_requests_never_panic() {
 #[test]
 fn error_names_the_fix_for_a_body_that_powershell_has_changed() {
     let api = api_without_nodes();
-    for path in ["/keys/a", "/admin/append"] {
+    for path in ["/keys/a", "/page/append"] {
         let head = format!(
             "POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json; charset=utf-8\r\n\
              Content-Length: 1\r\n\r\n"

@@ -1,22 +1,17 @@
-//! Appends a string to the replicated log, for the two paths that `buttons.rs` passes on:
+//! Handles `POST /page/append`, with which the web page appends a string to the replicated log.
 //!
-//! - `POST /admin/append` is for a program such as `curl`. The server responds when the outcome is known.
-//! - `POST /page/append` is for the web page. The server queues the string, and responds immediately.
-//!
-//! Both record the request and its outcome on the *tape*, which is the buffer of log lines that the page shows.
+//! The server queues the string, and responds immediately. It records the request and its outcome on the *tape*, which
+//! is the buffer of log lines that the page shows.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use raft_lab::http::Response;
 use raft_lab::text::{cut, quote, shorten, unpoisoned};
-use raft_lab::types::EntryId;
 
 use super::gateway::{Gateway, QueuedAppend};
 use super::nodes::APPEND_TIMEOUT;
-use super::pool::WriteError;
-use super::response::{error_response, failed_write_response, json_response};
-use crate::json::members;
+use super::response::error_response;
 use crate::os::thread::start_thread;
 use crate::page::note::{self, WriteState};
 
@@ -26,17 +21,8 @@ const MAX_QUEUED_APPENDS: usize = 100;
 /// The maximum number of characters of an appended string that are recorded on the tape.
 const MAX_RECORDED_CHARS: usize = 120;
 
-/// Handles `POST /admin/append`. The response contains the new entry's index and term, as in `{"entry":"5@2"}`.
-pub fn append_and_wait(gateway: &Gateway, text: &Arc<str>) -> Result<Response, Response> {
-    record_on_tape(gateway, text, WriteState::Pending);
-    let entry_id = append_and_record(gateway, text).map_err(|error| failed_write_response(&error))?;
-
-    let entry = entry_id.map(|id| id.to_string()).unwrap_or_default();
-    Ok(json_response(200, members! { entry: entry }))
-}
-
-/// Handles `POST /page/append`. Waiting for the outcome would occupy one of the browser's few connections, so this
-/// only queues the string. A single thread sends the queued strings in order.
+/// Waiting for the outcome would occupy one of the browser's few connections, so this only queues the string. A single
+/// thread sends the queued strings in order.
 pub fn enqueue_append(gateway: &Arc<Gateway>, text: Arc<str>) -> Result<Response, Response> {
     let mut queue = unpoisoned(gateway.append_queue.lock());
     if queue.len() >= MAX_QUEUED_APPENDS {
@@ -67,8 +53,7 @@ fn drain_append_queue(gateway: &Gateway) {
 
     while let Some(QueuedAppend { text, queued_at }) = oldest {
         if queued_at.elapsed() < APPEND_TIMEOUT {
-            // No request waits for the result. The page reads the outcome from the tape.
-            let _ = append_and_record(gateway, &text);
+            append_and_record(gateway, &text);
         } else {
             let reason = "not sent: earlier strings timed out".to_string();
             record_on_tape(gateway, &text, WriteState::Failed(reason));
@@ -80,21 +65,18 @@ fn drain_append_queue(gateway: &Gateway) {
     }
 }
 
-/// Appends the string, waits for the outcome, and records the outcome on the tape. Returns the id of the new entry, if
-/// the nodes report it.
-fn append_and_record(gateway: &Gateway, text: &Arc<str>) -> Result<Option<EntryId>, WriteError> {
+/// Appends the string, waits for the outcome, and records the outcome on the tape.
+fn append_and_record(gateway: &Gateway, text: &Arc<str>) {
     let result = gateway.nodes.append(text, &gateway.writers);
     if let Ok(Some(entry_id)) = result {
         gateway.recent_write.record(entry_id.index, Instant::now());
     }
 
-    let state = match &result {
-        Ok(entry_id) => WriteState::Done(*entry_id),
+    let state = match result {
+        Ok(entry_id) => WriteState::Done(entry_id),
         Err(error) => WriteState::Failed(format!("not confirmed: {}", shorten(error.failure.message()))),
     };
     record_on_tape(gateway, text, state);
-
-    result
 }
 
 fn record_on_tape(gateway: &Gateway, text: &str, state: WriteState) {

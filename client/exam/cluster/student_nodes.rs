@@ -19,7 +19,7 @@ use crate::exam::student::history::{History, LinkFault, RunEvent};
 use crate::exam::student::network::Network;
 use crate::exam::student::processes::Processes;
 use crate::net::faults::FaultResults;
-use crate::server::nodes::{APPEND_TIMEOUT, NodeControl, SplitVoteReport};
+use crate::server::nodes::{APPEND_TIMEOUT, NodeControl};
 use crate::server::pool::{WriteError, WriterPool};
 use crate::terminal::output::Failure;
 
@@ -169,13 +169,13 @@ impl NodeControl for StudentNodes {
 
     /// Makes node_1 and node_3 candidates at the same time. To do so, it restarts all nodes, and gives node_1 and
     /// node_3 the same election timeout.
-    fn split_vote(&self) -> Result<SplitVoteReport, String> {
+    fn split_vote(&self) -> Result<String, String> {
         self.start_with_candidates(&ALL_NODES, &[ALL_NODES[0], ALL_NODES[2]])
             .map_err(|error| error.message().to_string())?;
 
         let text =
             "restarting all nodes; node_1 and node_3 get the same timeout, and both start an election in 6 to 10 s";
-        Ok(SplitVoteReport { output: text.to_string(), summary: text.to_string() })
+        Ok(text.to_string())
     }
 
     /// These are not the project's own nodes, so they have no key/value API.

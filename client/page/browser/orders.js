@@ -87,8 +87,8 @@
         return false;
       }
 
-      // Show the order's summary, or else its output. Without output, at least replace the progress text.
-      if (reply.output || progressText) this.say(reply.summary || reply.output || '');
+      // Without a summary, at least replace the progress text.
+      if (reply.summary || progressText) this.say(reply.summary || '');
       return true;
     }
 

@@ -39,26 +39,14 @@ pub(crate) struct SplitVoteOutcome {
 }
 
 impl SplitVoteOutcome {
-    /// Returns the text for the web page.
+    /// Returns the text for the web page, which also ends the command's output.
     pub(crate) fn summary(&self) -> String {
-        let Self { leader, leader_term, seconds_until_leader, .. } = self;
-        let split = self.describe_split();
-        format!("{split}\n{leader} won term {leader_term}, {seconds_until_leader:.1} s later.")
-    }
-
-    /// Returns the end of the command's output. Scripts may parse "Split vote in term N:" and the last line, so both
-    /// are stable across releases.
-    fn last_lines(&self) -> String {
-        let Self { leader, leader_term, seconds_until_leader, .. } = self;
-        let split = self.describe_split();
-        let hint = "look for STATE candidate -> leader";
-        format!("\n{split}\n{leader} leads t{leader_term}, {seconds_until_leader:.1} s later: {hint}\n")
-    }
-
-    fn describe_split(&self) -> String {
-        let term = self.split_term;
-        let candidates = join_with_and(&self.candidates);
-        format!("Split vote in term {term}: {candidates} voted for themselves, and no candidate got a majority.")
+        let Self { split_term, candidates, leader, leader_term, seconds_until_leader } = self;
+        let candidates = join_with_and(candidates);
+        format!(
+            "Split vote in term {split_term}: {candidates} voted for themselves, and no candidate got a majority.\n\
+             {leader} won term {leader_term}, {seconds_until_leader:.1} s later."
+        )
     }
 }
 
@@ -79,7 +67,7 @@ pub fn split_vote(
 
     match split_and_elect(&plan, &mut harness, options) {
         Ok(outcome) => {
-            harness.narrator.print(&outcome.last_lines())?;
+            harness.narrator.print(&format!("\n{}\n", outcome.summary()))?;
             Ok(outcome)
         }
         Err(error) => {

@@ -232,7 +232,7 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     let stdout = expect_success(&cluster, &["split-vote", &format!("{},{}", others[1], others[3])]);
     assert_eq!(stdout.matches("VOTE       received from").count(), 2, "each candidate must receive one vote: {stdout}");
     assert!(
-        stdout.lines().last().is_some_and(|line| line.contains(" leads t") && line.contains("s later")),
+        stdout.lines().last().is_some_and(|line| line.contains(" won term ") && line.contains("s later")),
         "{stdout}"
     );
     let term =
@@ -318,7 +318,7 @@ fn one_of_the_candidates_wins_after_the_split_vote() {
     let cluster = cluster_with_impatient_leader("2500-4000", &[]);
     let old_leader = cluster.wait_for_leader();
     let stdout = expect_success(&cluster, &["split-vote"]);
-    assert!(stdout.contains(" leads t") && !stdout.contains(&format!("node_{old_leader} leads t")), "{stdout}");
+    assert!(stdout.contains(" won term ") && !stdout.contains(&format!("node_{old_leader} won term ")), "{stdout}");
     assert_no_faults(&cluster);
     cluster.assert_no_violations();
 }
@@ -343,7 +343,7 @@ fn split_vote_accepts_any_leader_after_the_timeout() {
     let cluster = cluster_with_impatient_leader("100000-200000", &[]);
     cluster.append("before");
     let stdout = expect_success(&cluster, &["--timeout=2", "split-vote"]);
-    assert!(stdout.contains("No candidate has won in time") && stdout.contains("\nnode_1 leads t"), "{stdout}");
+    assert!(stdout.contains("No candidate has won in time") && stdout.contains("\nnode_1 won term "), "{stdout}");
     assert_no_faults(&cluster);
 }
 

@@ -112,7 +112,7 @@ fn buttons_of_the_page_report_their_outcome() {
     let web = WebServer::start(&cluster, &["--timeout", "5"]);
 
     assert!(web.get(1, "/").expect_status(200).body.contains("<html"));
-    assert_json_members(&web.post(1, "/admin/append", r#"{"text":"SET 5"}"#).expect_status(200).body, "entry");
+    assert_pattern(&web.append_from_page("grüße"), "ok #@#");
     for (path, body) in
         [("fault", r#"{"node":"node_2","fault":"delay 3 1ms"}"#), ("partition", r#"{"parts":"1,2 3"}"#), ("heal", "{}")]
     {
@@ -124,8 +124,8 @@ fn buttons_of_the_page_report_their_outcome() {
         Some(web.post(1, "/admin/split-vote", "{}")).filter(|response| response.status != 503)
     });
     let body = response.expect_status(200).body;
-    assert_json_members(&body, "output summary");
-    assert!(body.contains("s later: look for STATE") && body.contains(" won term "), "{body}");
+    assert_json_members(&body, "summary");
+    assert!(body.contains(" won term "), "{body}");
     // The server cannot start a node, because it does not own the node processes.
     assert_json_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect_status(409).body, "error");
 }

@@ -76,9 +76,9 @@ impl StudentCluster {
         writeln!(self.stdin, "{line}").unwrap();
     }
 
-    /// Appends a string through the HTTP API, and asserts that the request succeeds.
+    /// Appends a string as the page does, and asserts that the request succeeds.
     fn append(&self, text: &str) {
-        self.web.post(1, "/admin/append", &format!(r#"{{"text":"{text}"}}"#)).expect_status(200);
+        assert_eq!(self.web.append_from_page(text), "ok");
     }
 
     /// Ends the client, and returns its complete output.
@@ -276,8 +276,8 @@ server.serve_forever()";
 
     cluster.web.post(1, "/admin/partition", r#"{"parts":"1"}"#).expect_status(200);
     cluster.web.post(1, "/admin/fault", r#"{"node":"1","fault":"delay 2 10ms"}"#).expect_status(200);
-    let response = cluster.web.post(1, "/admin/append", r#"{"text":"ADD 1"}"#);
-    assert!(response.body.contains("node_1 says socket.gaierror"), "{}", response.body);
+    let outcome = cluster.web.append_from_page("ADD 1");
+    assert!(outcome.contains("node_1 says socket.gaierror"), "{outcome}");
 }
 
 /// Each row names a buggy variant of the reference node. The test triggers the bug with either a split vote or an

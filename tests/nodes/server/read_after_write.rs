@@ -1,7 +1,7 @@
 //! Tests a local read that directly follows a write through the same web server.
 
 use super::*;
-use crate::common::client_harness::mock_leader;
+use crate::common::client_harness::SESSION_REPLY;
 
 /// How long after its acknowledgement a write may delay a read.
 const MAX_WAIT: Duration = Duration::from_millis(200);
@@ -19,11 +19,10 @@ fn local_read_is_stale_only_after_waiting_for_recent_write() {
         for (write_path, body, read_path) in [
             ("/keys/a", format!(r#"{{"type":"PUT","value":"{text}"}}"#), "/keys/a"),
             (&format!("/keys/{}", text.replace('ä', "%C3%A4")), r#"{"type":"PUT","value":[]}"#.to_string(), "/keys"),
-            ("/admin/append", format!(r#"{{"text":"{text}"}}"#), "/keys/log"),
+            ("/keys/log", format!(r#"{{"type":"APPEND","value":"{text}"}}"#), "/keys/log"),
         ] {
             let started_at = Instant::now();
-            let written = web.post(leader, write_path, &body);
-            assert!(matches!(written.status, 200 | 204), "{}", written.body);
+            web.post(leader, write_path, &body).expect_status(204);
 
             let read = web.get(follower, read_path);
             let is_fresh = read.body.contains(text);
@@ -38,13 +37,16 @@ fn local_read_is_stale_only_after_waiting_for_recent_write() {
 #[test]
 fn local_read_does_not_wait_for_node_without_leader() {
     const ROUNDS: usize = 10;
-    let leader = mock_leader();
+    let leader = MockNode::with_status(LEADER_STATUS, |line| match line {
+        "session" => reply_line(SESSION_REPLY.trim_end()),
+        _ => reply_line("ok 8@3"),
+    });
     let status = FOLLOWER_STATUS.replace("leader=node_1", "leader=none").replace("applied=5", "applied=1");
     let cut_off = MockNode::with_status(&status, |_| reply_line("no-key \"a\" applied=1 heard=9.000"));
     let web = WebServer::start_for_cluster(&format!("{},{}", leader.address, cut_off.address), 2, &[]);
 
     for _ in 0..ROUNDS {
-        web.post(1, "/admin/append", r#"{"text":"ü"}"#).expect_status(200);
+        web.post(1, "/keys/a", r#"{"type":"PUT","value":"ü"}"#).expect_status(204);
         web.get(2, "/keys/a").expect_status(404);
     }
 
