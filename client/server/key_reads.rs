@@ -75,7 +75,7 @@ fn read_and_respond(
 
     // Reuse the connection. After an error, the early returns above close it instead.
     gateway.readers.put(reader);
-    Ok(with_source_headers(response, &node_name, target, freshness))
+    Ok(with_source_headers(response, &node_name, freshness))
 }
 
 /// Returns the node's status, once the node has applied the server's recent write or the wait for that has ended.
@@ -132,13 +132,7 @@ fn list_response(list: &ResponsePage) -> Response {
     }
 
     let strings: Vec<&str> = list.strings().map(|text| text.as_ref()).collect();
-    let response = json_response(200, strings);
-    match list.end {
-        Answer::EndOfValues { changed: last_modifying_entry, .. } => {
-            response.with("Raft-Changed", last_modifying_entry)
-        }
-        _ => response,
-    }
+    json_response(200, strings)
 }
 
 /// Adds two log indexes. A client can compare them with `Raft-Applied-Index`, to see how stale a local read is.
@@ -151,8 +145,7 @@ fn with_lag_headers(response: Response, status: &NodeStatus, freshness: Freshnes
 }
 
 /// Adds the headers that say which node has answered, and how up to date that node was.
-fn with_source_headers(response: Response, node_name: &str, target: Target, freshness: Freshness) -> Response {
-    let consistency = if target == Target::Leader { "linearizable" } else { "local" };
+fn with_source_headers(response: Response, node_name: &str, freshness: Freshness) -> Response {
     let seconds_since_leader_contact = match freshness.heard {
         Some(elapsed) => format!("{:.3}", elapsed.as_secs_f64()),
         None => "never".to_string(),
@@ -160,7 +153,6 @@ fn with_source_headers(response: Response, node_name: &str, target: Target, fres
 
     response
         .with("Raft-Node", node_name)
-        .with("Raft-Consistency", consistency)
         .with("Raft-Applied-Index", freshness.applied)
         .with("Raft-Heard-Leader-Seconds", seconds_since_leader_contact)
 }

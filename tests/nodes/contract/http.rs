@@ -39,15 +39,10 @@ fn key_routes_write_and_read_lists() {
     assert_header(&web.post(follower, "/keys/a", PUT_BODY).expect_status(204), "Raft-Entry: #@#");
     web.post(leader, "/keys/a?only=node", r#"{"type":"APPEND","value":["mouse"]}"#).expect_status(204);
     web.post(leader, "/keys/a", r#"{"type":"APPEND","value":"owl"}"#).expect_status(204);
-    for (query, consistency) in
-        [("", "local"), ("?consistency=local", "local"), ("?consistency=linearizable", "linearizable")]
-    {
+    for query in ["", "?consistency=local", "?consistency=linearizable"] {
         let response = web.get(leader, &format!("/keys/a{query}")).expect_status(200);
         assert_eq!(response.body, "[\"cat\",\"dog\",\"mouse\",\"owl\"]\n");
-        assert_header(&response, &format!("Raft-Consistency: {consistency}"));
-        for pattern in
-            ["Raft-Node: node_#", "Raft-Applied-Index: #", "Raft-Heard-Leader-Seconds: #.#", "Raft-Changed: #@#"]
-        {
+        for pattern in ["Raft-Node: node_#", "Raft-Applied-Index: #", "Raft-Heard-Leader-Seconds: #.#"] {
             assert_header(&response, pattern);
         }
         assert_eq!(web.get(leader, &format!("/keys{query}")).expect_status(200).body, "[\"a\"]\n");

@@ -408,7 +408,7 @@ fn linearizable_read_does_not_reuse_connection_of_local_read() {
     for node in [2, 1] {
         for (consistency, body) in [("local", "[\"old\"]\n"), ("linearizable", "[\"new\"]\n")] {
             let response = web.get(node, &format!("/keys/a?consistency={consistency}")).expect_status(200);
-            assert_eq!((response.header("Raft-Consistency").as_deref(), &*response.body), (Some(consistency), body));
+            assert_eq!(response.body, body, "{consistency} read at node_{node}");
         }
     }
 }
