@@ -40,13 +40,6 @@ Exit codes: 0 all passed, 1 a check failed, 2 usage error or no python3,
 Requires python3. On Windows, use WSL. The file runs with your permissions, so
 test untrusted files in a container, as described in client/docs/exam.md.
 ",
-    flags: &[
-        ("--only", Some("CHECKS")),
-        ("--csv", Some("FILE")),
-        ("--save", Some("DIR")),
-        // These two flags of earlier releases are still accepted, but have no effect.
-        ("--jobs", Some("N")),
-        ("--real-time", None),
-    ],
+    flags: &[("--only", Some("CHECKS")), ("--csv", Some("FILE")), ("--save", Some("DIR"))],
     action: Action::Standalone(|_options, arguments| exam::grade(arguments)),
 };

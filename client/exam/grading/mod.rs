@@ -65,8 +65,6 @@ const CSV_FILE: OutputFileKind = OutputFileKind {
 /// Runs `client exam`. Returns an error with the exit code if a graded check has not passed.
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;
-    // `--jobs` is obsolete and has no effect. For backward compatibility, a number from 1 to 100 is still accepted.
-    arguments.number("--jobs", 1, 100)?;
 
     let mut exam_output = ExamOutput::open(arguments.value("--csv"))?;
     let is_not_a_submission = |path: &Path| is_own_output(path, arguments);

@@ -87,16 +87,9 @@ impl<'a> CommandLine<'a> {
     }
 }
 
-/// Looks up the command whose name or alias is `word`. `next_word` is needed only for the error message.
+/// Looks up the command whose name is `word`. `next_word` is needed only for the error message.
 fn find_command<'a>(commands: &[&'a Command], word: &str, next_word: Option<&String>) -> Result<&'a Command, Failure> {
-    // The aliases are the names that students know from other assignments.
-    let name = match word {
-        "write" => "put",
-        "read" => "get",
-        _ => word,
-    };
-
-    match commands.iter().find(|command| command.name() == name) {
+    match commands.iter().find(|command| command.name() == word) {
         Some(command) => Ok(command),
         None => Err(Failure::Usage(unknown_command_message(commands, word, next_word))),
     }

@@ -25,6 +25,4 @@ pub use arguments::{Arguments, is_python_file, parse_integer};
 pub use command::{Action, Command};
 pub use global::{Audience, DEFAULT_TIMEOUT, Options};
 pub use invocation::{HelpPage, Invocation, parse_invocation};
-#[cfg(test)]
-pub use suggestions::OBSOLETE_FLAGS;
 pub use suggestions::format_suggestion;

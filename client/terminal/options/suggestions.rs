@@ -14,10 +14,6 @@ use super::command::{Command, GLOBAL_FLAGS, accepted_flags};
 use crate::terminal::runner::Runner;
 use crate::terminal::shell::quote_word;
 
-/// Flags of earlier releases that no longer have an effect. They are still accepted, but help texts and error messages
-/// do not list them.
-pub const OBSOLETE_FLAGS: [&str; 3] = ["--jobs", "--real-time", "--delay"];
-
 /// The hyphen-minus, and what word processors and PDF files put in its place: the hyphens U+2010 and U+2011, the figure
 /// dash, the en dash, the em dash and the minus sign.
 const DASHES: [char; 7] = ['-', '\u{2010}', '\u{2011}', '\u{2012}', '\u{2013}', '\u{2014}', '\u{2212}'];
@@ -33,9 +29,11 @@ pub(super) fn unknown_command_message(commands: &[&Command], word: &str, next_wo
         return format!("{problem}; {hint}");
     }
 
-    // By spelling, `set` is nearest to `get`, and the other words to `put`, which would replace a list.
+    // Spelling does not lead from these words to their commands. For example, `push` is nearest to `put`, which would
+    // replace a list.
     let word = match word {
-        "set" => "put",
+        "set" | "write" => "put",
+        "read" => "get",
         "push" | "post" => "append",
         "cut" => "fault",
         _ => word,
@@ -100,9 +98,7 @@ pub(super) fn wrong_dash_warning(command: &Command, word: &str) -> Option<String
 
 /// Suggests which of `known_flags` to use instead of `unknown_flag`. A [`Flag`] is a pair of a name and the placeholder
 /// for its value, such as `("--from", Some("INDEX"))`.
-fn suggest_flag(unknown_flag: &str, mut known_flags: Vec<Flag>) -> String {
-    known_flags.retain(|(name, _)| !OBSOLETE_FLAGS.contains(name));
-
+fn suggest_flag(unknown_flag: &str, known_flags: Vec<Flag>) -> String {
     // The user may have typed the placeholder instead of the name, such as `--index` for `--from INDEX`.
     let typed_placeholder = unknown_flag.trim_start_matches('-').to_uppercase();
     let mut matching_names = Vec::new();

@@ -472,14 +472,6 @@ fn usage_error_points_to_help_of_its_command() {
     assert!(error_output(&["get"]).ends_with("(see client get --help)\n"));
 }
 
-#[test]
-fn unknown_option_error_omits_obsolete_options() {
-    let output = run_client(&["127.0.0.1:1"], &["exam", "--job"]);
-    let stderr = utf8(&output.stderr);
-    assert!(stderr.ends_with("(see client exam --help)\n") && stderr.contains("--only"), "{stderr}");
-    assert!(!stderr.contains("--jobs") && !stderr.contains("--real-time"), "{stderr}");
-}
-
 /// The frozen node accepts a connection but never replies. The healthy node must receive its `heal` in the meantime.
 /// The frozen node's handler waits for that request, and forwards it to the test.
 #[test]

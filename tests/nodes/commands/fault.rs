@@ -142,8 +142,7 @@ fn commands_find_nodes_when_addresses_are_reordered() {
     run(&["heal"]);
     let output = run_client(&cluster, &["--cluster", &addresses, "log", "--node", "3"]);
     assert!(String::from_utf8_lossy(&output.stderr).starts_with("-- node_3's local copy"), "{output:?}");
-    // `--delay` is obsolete and has no effect, but the client must still accept it.
-    assert!(run(&["split-vote", "--delay", "500"]).contains(" voted for themselves"));
+    assert!(run(&["split-vote"]).contains(" voted for themselves"));
 }
 
 #[test]

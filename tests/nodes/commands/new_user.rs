@@ -327,19 +327,6 @@ fn write_with_node_flag_goes_only_to_that_node() {
 }
 
 #[test]
-fn write_and_read_are_aliases_of_put_and_get() {
-    let node = MockNode::with_status(LEADER_STATUS, |line| match line.split(' ').next() {
-        Some("session") => Reply::Text(SESSION_REPLY.to_string()),
-        Some("put") => reply_line("ok 2@1"),
-        Some("get") => reply_line("value \"x\"\nend-of-values next=2 total=1 changed=2@1 applied=2 heard=0.012"),
-        _ => Reply::Close,
-    });
-    let addresses = [node.address.as_str()];
-    assert_success(&run_client(&addresses, &["write", "a", "x"]), "ok 2@1 put \"a\" \"x\"\n");
-    assert_success(&run_client(&addresses, &["read", "a"]), "\"x\"\n");
-}
-
-#[test]
 fn mistyped_command_gets_suggestion() {
     let node = mock_leader();
     let addresses = [node.address.as_str()];
@@ -349,6 +336,8 @@ fn mistyped_command_gets_suggestion() {
         ("colums", "columns"),
         ("veryfy", "verify"),
         ("set", "put"),
+        ("write", "put"),
+        ("read", "get"),
         ("push", "append"),
         ("cut", "fault"),
     ] {

@@ -205,7 +205,7 @@ fn diagnostic_and_fault_commands_keep_their_interface() {
         &["fault", "1", "heal"],
         &["partition", "1,2", "3"],
         &["heal"],
-        &["split-vote", "--delay", "500"],
+        &["split-vote"],
         &["scenario"],
     ] {
         expect_exit(0, make_client(arguments), "");

@@ -95,7 +95,7 @@ fn usage_error_prints_one_line() {
         (&["starts", "god.py"], &["cannot read god.py", "No such file"]),
         (&["starts", "empty"], &["empty contains no Python file"]),
         (&["starts,vots", "good.py"], &["unknown check \"vots\"", "Did you mean votes?"]),
-        (&["starts", "--jobs", "0", "good.py"], &["--jobs"]),
+        (&["starts", "--jobs", "2", "good.py"], &["unknown option \"--jobs\" for exam"]),
         (&["starts", "--csv", "none/grades.csv", "good.py"], &["cannot write none/grades.csv"]),
     ] {
         assert_failure(&run_checks(&dir, arguments), 2, expected);
