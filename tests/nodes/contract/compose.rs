@@ -1,5 +1,5 @@
-//! Backward-compatibility tests for the Docker files: service names, volumes and variables must not change between
-//! releases. These tests do not start containers. The tests in `tests/docker/main.rs` do.
+//! Tests the service names, volumes and variables of the Docker files. With another volume name, a user's data would
+//! be gone after an upgrade. These tests do not start containers. The tests in `tests/docker/main.rs` do.
 
 use std::fs;
 

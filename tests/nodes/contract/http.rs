@@ -1,4 +1,4 @@
-//! Backward-compatibility tests for the HTTP API of `client web`: routes, status codes, headers and JSON members.
+//! Tests the HTTP API of `client web`: routes, status codes, headers and JSON members.
 //! Headers are compared with patterns, in which `#` matches a number.
 
 use super::{assert_json_members, assert_pattern};
@@ -123,4 +123,11 @@ fn buttons_of_the_page_report_their_outcome() {
     assert!(body.contains(" won term "), "{body}");
     // The server cannot start a node, because it does not own the node processes.
     assert_json_members(&web.post(1, "/admin/start", r#"{"node":"node_2"}"#).expect_status(409).body, "error");
+}
+
+#[test]
+fn web_server_accepts_ip_as_host() {
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
+    let web = WebServer::start(&cluster, &[]);
+    web.request(1, "GET", "/keys", &[("Host", "192.168.7.7:8080")], "").expect_status(200);
 }

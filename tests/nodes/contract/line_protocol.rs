@@ -1,6 +1,6 @@
-//! Backward-compatibility tests for the line-based protocol between clients and nodes. Replies are compared with
-//! patterns, in which `#` matches a number and `*` matches the rest of a word. For example, `#@#` matches an entry id,
-//! which has the format `index@term`.
+//! Tests the line-based protocol between clients and nodes. Replies are compared with patterns, in which `#` matches a
+//! number and `*` matches the rest of a word. For example, `#@#` matches an entry id, which has the format
+//! `index@term`.
 
 use std::fs;
 use std::net::Shutdown;

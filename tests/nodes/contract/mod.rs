@@ -1,19 +1,22 @@
-//! Backward-compatibility tests: the machine-readable interfaces of past releases must keep working. These are the
-//! commands, flags and exit codes (`programs`), the HTTP routes and JSON fields (`http`), the lines of the protocol
-//! (`line_protocol`), the Docker files (`compose`), the library's old paths (`library`) and stored data (`released`).
+//! Tests the two promises of tests/releases.md.
 //!
-//! Most submodules test the interfaces as released in commit cbf6e5b. `later_additions` tests the interfaces added by
-//! commit 4624594. `stories` tests the script format of `client play`, which was released later still, and
-//! `verdicts` tests the grades and claims of stored stories.
+//! 1. What the user docs show to programs keeps working: the commands, flags and exit codes (`programs`, `marks`), the
+//!    HTTP routes and JSON fields (`http`), the lines of the protocol (`line_protocol`, `other_nodes`), the Docker
+//!    files (`compose`), and the library's example of a client (`client_example`).
+//! 2. What users have stored with any release opens whole: data directories (`released`), links to stories (`stories`),
+//!    and their grades and claims (`verdicts`).
+//!
+//! `node/lab_client.rs` tests XML-RPC, and `exam/exit_codes.rs` tests the exit codes of `client exam`.
 //!
 //! The expected replies are string literals, so that they are independent of the project's own encoders and parsers.
-//! Change an expected reply only if the release had a bug. A newer version may add fields to the end of any reply.
+//! If you change one that the user docs show, add the upgrade step to client/docs/changelog.md. Any reply may get
+//! further fields at its end.
 
 mod client_example;
 mod compose;
 mod http;
-mod later_additions;
 mod line_protocol;
+mod marks;
 mod other_nodes;
 mod programs;
 mod released;

@@ -1,5 +1,5 @@
-//! Backward-compatibility tests for the `node` and `client` binaries: flags, environment variables, output and exit
-//! codes. Output is compared with patterns, in which `#` matches a number and `*` matches the rest of a word.
+//! Tests the interface of the `node` and `client` binaries: flags, environment variables, output and exit codes.
+//! Output is compared with patterns, in which `#` matches a number and `*` matches the rest of a word.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -74,6 +74,7 @@ const SETTINGS: [(&str, &str, &str); 9] = [
 
 #[test]
 fn node_prints_version_and_default_settings() {
+    assert_eq!(expect_exit(0, client_command(&["node", "--version"]), ""), NODE_VERSION_OUTPUT);
     assert_eq!(expect_exit(0, node_command(&["--version"]), ""), NODE_VERSION_OUTPUT);
     let help = expect_exit(0, node_command(&["--help"]), "");
     let defaults = ["data/node_", "0.0.0.0:", "node_1:1234", "6000-10000", "2000", "4194304"];
@@ -266,4 +267,53 @@ fn cluster_and_scenario_commands_keep_their_interface() {
     assert!(dir.path().join("data/node_1/wal.1").exists());
     let stdout = expect_exit(0, client_command(&[&["scenario", "typical-run", "--quiet"], &timers[..]].concat()), "");
     assert_eq!(stdout.lines().next_back(), Some("PASS typical-run"));
+}
+
+#[test]
+fn dumb_terminal_disables_colour_unless_forced_by_flag() {
+    let dir = TempDir::new();
+    let peers = format!("1=127.0.0.1:{}", free_port());
+    for (flag, terminal_type, is_coloured) in
+        [(&["--color", "always"][..], "dumb", true), (&[], "dumb", false), (&[], "xterm", true)]
+    {
+        let mut command = node_command(&["1", "--peers", &peers]);
+        command.args(flag).env("COLOR", "always").env("TERM", terminal_type).current_dir(dir.path());
+        let line = run_until_first_log_line(command);
+        assert_eq!(line.contains('\u{1b}'), is_coloured, "{line}");
+        // The first line must have its mark, with or without colour.
+        assert!(line.contains("#1"), "{line}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+#[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
+fn exam_prints_csv_table() {
+    crate::common::prerequisites::require_program("python3");
+    let dir = TempDir::new();
+    fs::write(dir.path().join("node.py"), "print(1)\n").unwrap();
+    let mut exam = client_command(&["exam", "--only", "starts", "--csv", "-", "node.py"]);
+    exam.current_dir(dir.path());
+    let table = expect_exit(1, exam, "");
+    assert!(table.starts_with("file,starts,ok,findings\r\nnode.py,FAIL,0,") && table.contains("starts: "), "{table}");
+}
+
+#[test]
+fn append_can_be_resumed() {
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
+    let peers = cluster.peer_list();
+    let make_client = |arguments: &[&str]| client_command(&[&["--cluster", &peers], arguments].concat());
+
+    let first_run = run_with_stdin(make_client(&["append", "-"]), "SET 5\nADD 1\n");
+    let resume_hint = utf8(&first_run.stderr).lines().next().unwrap_or_default();
+    let session = resume_hint
+        .strip_prefix("client: if this is cut off, go on with --resume ")
+        .unwrap_or_else(|| panic!("{resume_hint}"));
+    assert!(matches_pattern(session, "#-*"), "{resume_hint}");
+    // Resume with one more input line. The client must report the first two entries again, and append only the third.
+    let resumed_stdout = expect_exit(0, make_client(&["append", "-", "--resume", session]), "SET 5\nADD 1\nSUB 2\n");
+    let new_output = resumed_stdout
+        .strip_prefix(utf8(&first_run.stdout))
+        .unwrap_or_else(|| panic!("appended twice: {resumed_stdout}"));
+    assert_pattern(new_output.trim_end(), "ok #@# \"SUB 2\"");
 }

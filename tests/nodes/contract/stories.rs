@@ -1,4 +1,4 @@
-//! Backward-compatibility tests for stories. A *story* is a text script that `client play` runs on a simulated cluster.
+//! Tests stored stories. A *story* is a text script that `client play` runs on a simulated cluster.
 //! A *level* is a story that poses a puzzle.
 //!
 //! Users save links that encode a whole story or name a built-in one. Those links must keep working, so a story command

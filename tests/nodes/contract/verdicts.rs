@@ -1,4 +1,4 @@
-//! Backward-compatibility tests for verdicts. Students hand in links to their solutions, and teachers store stories
+//! Tests the verdicts of stored stories. Students hand in links to their solutions, and teachers store stories
 //! with claims. A verdict that was right in one release must be the same in all later ones.
 
 use super::programs::{client_command, expect_exit};

@@ -12,10 +12,13 @@
 mod generator;
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
+use std::process::Stdio;
 use std::thread;
 
-use crate::common::{TestCluster, copy_dir, manual};
+use super::programs::{node_command, run_with_stdin, utf8};
+use crate::common::{TempDir, TestCluster, copy_dir, free_port, manual, unescape_paths};
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -161,4 +164,31 @@ fn release_table_ends_with_current_version() {
         "client/docs/backup.md lacks format {}",
         last_row[2]
     );
+}
+
+#[test]
+fn node_upgrades_old_data_format_and_rejects_newer() {
+    let dir = TempDir::new();
+    // The first release (commit 98df1f8) wrote this write-ahead log, in data format 1.
+    let old_wal = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/98df1f8/plain/node_1/wal.1");
+    fs::copy(old_wal, dir.path().join("wal.1")).unwrap();
+    let data_dir = dir.path().display().to_string();
+    let peers = [1, 2, 3].map(|node| format!("{node}=127.0.0.1:{}", free_port())).join(",");
+    let make_command = || node_command(&["1", "--peers", &peers, "--data-dir", &data_dir]);
+    let mut command = make_command();
+    let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+    let upgrade_message = format!(" DISK       {data_dir}: an earlier version wrote it; it has today's format now #");
+    assert!(lines.any(|line| unescape_paths(&line).contains(&upgrade_message)), "{upgrade_message}");
+    child.kill().and_then(|()| child.wait()).unwrap();
+
+    let format_file = dir.path().join("format");
+    assert_eq!(fs::read_to_string(&format_file).unwrap(), "2\n");
+    // Imitate a directory from a future release. The node must refuse it and leave it unchanged.
+    fs::write(&format_file, "3\n").unwrap();
+    let wal_before = fs::read(dir.path().join("wal.1")).unwrap();
+    let output = run_with_stdin(make_command(), "");
+    let expected = "the directory has format 3, and this program knows the formats up to 2; ";
+    assert!(output.status.code() == Some(1) && utf8(&output.stderr).contains(expected), "{output:?}");
+    assert!(fs::read(dir.path().join("wal.1")).unwrap() == wal_before);
 }
