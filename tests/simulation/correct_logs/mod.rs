@@ -228,17 +228,6 @@ fn reader_skips_line_prefixes_and_colours() {
     }
 }
 
-/// Docker stores the line `text` as `{"log":"text\n","stream":"stdout"}`, plus a timestamp that this test omits.
-#[test]
-fn reader_accepts_docker_json_log_format() {
-    let run = SAVED_RUNS[0];
-    let to_json_line = |line: &str| {
-        format!("{{\"log\":\"{}\\n\",\"stream\":\"stdout\"}}\n", line.replace('\\', "\\\\").replace('"', "\\\""))
-    };
-    let text: String = run.lines().map(|line| to_json_line(strip_compose_prefix(line))).collect();
-    assert_reads_all_lines(text.as_bytes(), "json-file");
-}
-
 /// Checks the files as one call of `client verify` would. Returns the parsed output of each cluster run that they
 /// contain, or an error if the result is not `expected`.
 pub fn verify_files(files: &[String], expected: Expected) -> Result<Vec<Logs>, String> {

@@ -28,10 +28,6 @@ const MAX_BYTES_BEFORE_START: usize = 60;
 /// Removes the newline, colours, and any prefix such as that of Compose or `client cluster`.
 pub fn strip(line: &str) -> Cow<'_, str> {
     let line = line.trim_end_matches(['\n', '\r']);
-    if let Some(text) = parse_docker_json(line) {
-        return Cow::Owned(strip(&text).into_owned());
-    }
-
     if line.contains(ESCAPE) {
         let plain = without_colors(line);
         let start = prefix_len(&plain);
@@ -40,29 +36,6 @@ pub fn strip(line: &str) -> Cow<'_, str> {
 
     let start = prefix_len(line);
     Cow::Borrowed(&line[start..])
-}
-
-/// Extracts the text from a line of docker's json-file driver: `{"log":"…\n","stream":…}`.
-fn parse_docker_json(line: &str) -> Option<String> {
-    let mut chars = line.trim_start().strip_prefix("{\"log\":\"")?.chars();
-    let mut text = String::new();
-    loop {
-        match chars.next()? {
-            '"' => return Some(text),
-            '\\' => match chars.next()? {
-                // Drop the line ending.
-                'n' | 'r' => {}
-                't' => text.push('\t'),
-                'u' => {
-                    let hex_digits: String = chars.by_ref().take(4).collect();
-                    let code_point = u32::from_str_radix(&hex_digits, 16).ok()?;
-                    text.push(char::from_u32(code_point)?);
-                }
-                escaped => text.push(escaped),
-            },
-            plain => text.push(plain),
-        }
-    }
 }
 
 /// Returns the offset at which the node's line begins, after any prefix added by Compose, docker, kubectl, journald,
