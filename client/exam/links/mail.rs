@@ -22,7 +22,7 @@ use crate::terminal::width::display_width;
 pub const MAX_WRAPPED_LINES: usize = 2000;
 /// Mail programs usually wrap lines at a width between these two. Quoted-printable allows 76 (RFC 2045 §6.7).
 pub const MIN_WRAP_WIDTH: usize = 60;
-const MAX_WRAP_WIDTH: usize = 80;
+pub const MAX_WRAP_WIDTH: usize = 80;
 
 /// Returns the non-empty lines of the text. Wrapped lines are joined, and each redirect is replaced by the original
 /// link.

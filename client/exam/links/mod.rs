@@ -5,6 +5,7 @@
 //! - `check` scores each solution, and formats the results.
 //! - `list` pairs the names with the links. In a line, `scan` finds a link, `name` the student, and `table` the cells.
 //! - `mail` and `redirect` undo what mail programs and mail filters have done to the links.
+//! - `unreadable` finds the links that they cannot restore.
 //! - `lines` splits and joins the lines, and `encoding` reads those that are not UTF-8.
 
 mod check;
@@ -18,6 +19,9 @@ mod scan;
 mod table;
 #[cfg(test)]
 mod test_filters;
+#[cfg(test)]
+mod test_links;
+mod unreadable;
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -36,11 +40,26 @@ const WORKBOOK_SIGNATURES: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
 /// Grades the links in `file`, and prints the results as a table.
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
     let text = read_list(file)?;
+    reject_unreadable_lines(file, &text)?;
+
     let list = list::parse_list(&text);
     print_stderr(&list.warnings);
 
     let table = check::format_table(list.submissions, as_csv);
     if as_csv { print_raw(&table) } else { print(&table) }
+}
+
+/// One unreadable line rejects the whole list. In a table, a row without a score would look like a failed student.
+fn reject_unreadable_lines(file: &str, text: &str) -> Result<(), Failure> {
+    let lines = unreadable::find_unreadable_lines(text);
+    if lines.is_empty() {
+        return Ok(());
+    }
+
+    for line in lines {
+        print_stderr(format_args!("client: {file}, line {}: {}\n", line.number, line.explanation));
+    }
+    Err(Failure::Usage(format!("nothing was graded; correct {file}, and check it again")))
 }
 
 /// Reads the list of students and links from `file`, or from standard input if `file` is `-`. The input may be in

@@ -11,7 +11,7 @@ use super::table::CELL_SEPARATORS;
 use crate::stories::link::decode_escapes;
 
 /// The maximum number of nested redirects that are unwrapped. An email may pass through several filters.
-const MAX_NESTED_REDIRECTS: usize = 8;
+pub const MAX_NESTED_REDIRECTS: usize = 8;
 /// The characters that end a redirect in an email, a table or a web page.
 const LINK_TERMINATORS: [char; 7] = [' ', '\t', '"', '<', '>', ')', ']'];
 /// In a redirect, the target directly follows one of these. `=3D` is a `=` in the mail encoding quoted-printable.

@@ -4,6 +4,8 @@
 //! starts with [`STORY_PREFIX`], which is `story.`. A mail filter may have embedded the link in a link to its own
 //! server, and escaped some characters.
 
+use raft_lab::play::Story;
+
 use crate::stories::PAGE_STORIES;
 use crate::stories::level::LEVELS;
 use crate::stories::link::{self, INVISIBLE_CHARS, STORY_PREFIX};
@@ -46,6 +48,12 @@ pub fn next_link(text: &str) -> Option<FoundLink<'_>> {
 
     let link_start = find_link_start(up_to_fragment);
     Some(FoundLink { before: &text[..link_start], fragment, after })
+}
+
+/// Returns the fragment of the first link, and all the text after that fragment.
+pub fn first_fragment(text: &str) -> Option<(String, &str)> {
+    let fragment_start = find_fragment_start(text)?;
+    Some(read_fragment(&text[fragment_start..]))
 }
 
 fn ends_link(c: char) -> bool {
@@ -139,4 +147,11 @@ pub fn is_fragment_char(c: char) -> bool {
 /// puzzle ("level").
 pub fn decode_story(fragment: &str) -> Option<String> {
     link::decode_fragment(fragment, &[PAGE_STORIES, LEVELS])
+}
+
+/// Returns true if the fragment decodes to a story that parses without errors.
+pub fn is_valid_story(fragment: &str) -> bool {
+    let Some(story) = decode_story(fragment) else { return false };
+    let parse_error = Story::read(&story).wrong;
+    parse_error.is_none()
 }

@@ -1,4 +1,4 @@
-//! Tests how `client play --check` reads the files that spreadsheets save.
+//! Tests how `client play --check` reads the files that spreadsheets save, and which files it rejects.
 
 use std::fs;
 use std::process::Output;
@@ -39,4 +39,21 @@ fn each_link_without_a_name_gets_a_warning() {
     let output = check_list("#story.a\r\nZoë\r\n#story.b\r\n\r\n#story.c\r\n".as_bytes());
     let expected = "warning: a link on line 1 has no name\nwarning: a link on line 5 has no name\n";
     assert_eq!((output.status.code(), utf8(&output.stderr)), (Some(0), expected));
+}
+
+#[test]
+fn list_with_unreadable_links_gets_no_table() {
+    let list = "Ada http://a/#story.lab.3\r\n\
+                Zoë http://a/#story.lab.3..timer.1=\r\n\
+                ..timer.2=\r\n\
+                ..timer.3\r\n\
+                Žák https://urldefense.com/v3/__http://a/*story.lab.3__;Iw!!ABC$\r\n";
+    let output = check_list(list.as_bytes());
+    assert_eq!((output.status.code(), utf8(&output.stdout)), (Some(2), ""));
+
+    let messages: Vec<&str> = utf8(&output.stderr).lines().collect();
+    let [raw_email, proofpoint, summary] = messages[..] else { panic!("{messages:?}") };
+    assert!(raw_email.contains("ä.csv, line 2: this is the raw source of an email"), "{raw_email}");
+    assert!(proofpoint.contains("ä.csv, line 5: the mail filter Proofpoint"), "{proofpoint}");
+    assert!(summary.contains("nothing was graded"), "{summary}");
 }

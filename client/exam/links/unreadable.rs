@@ -1,0 +1,240 @@
+//! Recognises two forms of links that are not decoded. Read as plain text, such a link could count as no link, as a
+//! shorter story, or as the link of another student.
+//!
+//! The raw source of an email is usually in the encoding *quoted-printable*. It writes a special byte as `=` and two
+//! hexadecimal digits, and ends each line that it has wrapped with `=`, the *soft break*:
+//!
+//! ```text
+//! J=C3=BCrgen http://127.0.0.1:8080/#story.lab.3..ti=
+//! mer.1
+//! ```
+//!
+//! The mail filter Proofpoint replaces each link by a [redirect](super::redirect) in a format of its own.
+
+use super::lines::non_empty_lines;
+use super::mail::MAX_WRAP_WIDTH;
+use super::redirect::MAX_NESTED_REDIRECTS;
+use super::scan::{first_fragment, is_fragment_char, is_valid_story};
+use crate::stories::link::{decode_escaped_bytes, decode_escapes};
+
+/// Quoted-printable for the `#` before a story, and for the `=` before the target of a redirect.
+const ENCODED_LINK_SIGNS: [&str; 5] = ["=23story", "=23lab+", "=23%23", "=3Dhttp", "=3Dfile"];
+/// The start of the path in each version of Proofpoint's format.
+const PROOFPOINT_SIGNS: [&str; 4] = ["/v1/url?u", "/v2/url?u", "/v3/__http", "/v3/__file"];
+
+const RAW_EMAIL: &str = "this is the raw source of an email (quoted-printable); \
+                         open the email in a mail program, and copy the name and the link from there";
+const PROOFPOINT: &str = "the mail filter Proofpoint has rewritten this link; \
+                          open the link in a browser, and copy the address from there";
+
+pub struct UnreadableLine {
+    pub number: usize,
+    /// The cause, and what to do about it.
+    pub explanation: &'static str,
+}
+
+pub fn find_unreadable_lines(text: &str) -> Vec<UnreadableLine> {
+    let lines = non_empty_lines(text);
+
+    let mut unreadable = Vec::new();
+    let mut continues_reported_line = false;
+    for (index, line) in lines.iter().enumerate() {
+        let has_final_equals_sign = line.text.ends_with('=');
+        if continues_reported_line {
+            continues_reported_line = has_final_equals_sign;
+            continue;
+        }
+
+        let next = lines.get(index + 1).map_or("", |next| &next.text);
+        if is_raw_email(&line.text, next) {
+            unreadable.push(UnreadableLine { number: line.number, explanation: RAW_EMAIL });
+            continues_reported_line = has_final_equals_sign;
+        } else if starts_in_line(has_proofpoint_link, &line.text, next) {
+            unreadable.push(UnreadableLine { number: line.number, explanation: PROOFPOINT });
+        }
+    }
+    unreadable
+}
+
+fn is_raw_email(line: &str, next: &str) -> bool {
+    let Some(content) = line.strip_suffix('=') else { return has_encoded_text(line) };
+    starts_in_line(has_encoded_text, line, next) || is_story_cut(content, next)
+}
+
+/// Returns true if `has_sign` finds something in `line`, or across the line break between `line` and `next`.
+fn starts_in_line(has_sign: fn(&str) -> bool, line: &str, next: &str) -> bool {
+    if has_sign(line) {
+        return true;
+    }
+
+    let without_soft_break = line.strip_suffix('=').unwrap_or(line);
+    has_sign(&format!("{without_soft_break}{next}")) && !has_sign(next)
+}
+
+fn has_encoded_text(text: &str) -> bool {
+    ENCODED_LINK_SIGNS.iter().any(|sign| text.contains(sign)) || text.split(' ').any(is_encoded_name)
+}
+
+/// Only a name that is not ASCII needs encoding. So `J=C3=BCrgen` counts, but neither `id=41` nor `group=C1` does.
+fn is_encoded_name(word: &str) -> bool {
+    word.is_ascii() && decode_escapes(word.as_bytes(), b'=').is_some_and(|decoded| !decoded.is_ascii())
+}
+
+fn has_proofpoint_link(text: &str) -> bool {
+    // Each redirect around the link percent-encodes it once more.
+    let mut bytes = text.as_bytes().to_vec();
+    for _ in 0..MAX_NESTED_REDIRECTS {
+        bytes = decode_escaped_bytes(&bytes, b'%');
+    }
+
+    let decoded = String::from_utf8_lossy(&bytes);
+    PROOFPOINT_SIGNS.iter().any(|sign| decoded.contains(sign))
+}
+
+/// Returns true if the `=` after `content` is a soft break in a story. It may also end some other URL, or be a stray
+/// character after a whole link.
+fn is_story_cut(content: &str, next: &str) -> bool {
+    let last_word = content.rsplit([' ', '\t', ',', '"']).next().unwrap_or_default();
+
+    // No whole solution fits in a line of an email. Measure only the word, because the teacher may have added a name.
+    if last_word.len() <= MAX_WRAP_WIDTH && is_story_up_to_equals_sign(&format!("{last_word}=")) {
+        return true;
+    }
+
+    // The next line continues the story up to another soft break.
+    let joined = format!("{last_word}{next}");
+    if first_fragment(next).is_none() && is_story_up_to_equals_sign(&joined) {
+        return true;
+    }
+
+    // The next line completes the story.
+    let Some((fragment, _)) = first_fragment(&joined) else { return false };
+    let is_in_one_line = [last_word, next].into_iter().filter_map(first_fragment).any(|(part, _)| part == fragment);
+    if is_in_one_line {
+        return false;
+    }
+
+    // A name after a stray `=` makes the story invalid. So does a student's mistake, but a name contains no `..`.
+    let continuation = next.split(|c| !is_fragment_char(c)).next().unwrap_or_default();
+    is_valid_story(&fragment) || continuation.contains("..")
+}
+
+/// Returns true if the text has a link to a story, and only a `=` after it.
+fn is_story_up_to_equals_sign(text: &str) -> bool {
+    // The URL may have begun on an earlier line.
+    let url = format!("://{text}");
+    let Some((fragment, rest)) = first_fragment(&url) else { return false };
+
+    // A stored link may lack the prefix, as in `#lab+3;timer+1`. In a redirect, its `+` is `%2B`.
+    let is_story = fragment.starts_with("story") || fragment.contains('+') || fragment.contains("%2B");
+
+    // The `=` may also fall inside an escape such as `%3B`.
+    let after_cut_escape = match rest.strip_prefix('%') {
+        Some(digits) => digits.trim_start_matches(|c: char| c.is_ascii_hexdigit()),
+        None => rest,
+    };
+    is_story && after_cut_escape == "="
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exam::links::test_links::{BEST_MOVES, outlook_redirect, solution_link, wrap};
+
+    fn problems(text: &str) -> Vec<(usize, &'static str)> {
+        find_unreadable_lines(text).iter().map(|line| (line.number, line.explanation)).collect()
+    }
+
+    #[test]
+    fn soft_break_is_found_at_any_place_in_a_link() {
+        let link = solution_link(BEST_MOVES);
+        let stored_link = "http://127.0.0.1:8080/#%23+Zo%C3%AB;lab+3;timer+1;deliver+1~2;timer+2;deliver+2~3;timer+3";
+
+        for link in [&link, &outlook_redirect(&link), stored_link] {
+            for name_length in 1..80 {
+                let line = format!("{} {link}", "ë".repeat(name_length));
+                let text = wrap(&line, |text| text.chars().count(), 75, "=");
+                assert!(matches!(problems(&text)[..], [(_, RAW_EMAIL)]), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn soft_break_after_a_valid_shorter_story_is_found() {
+        let link = solution_link("timer 1");
+        for rest in ["..timer.2..timer.3", "..timer.2 Thanks", "..timer.2..typo", ".=\n.timer.2"] {
+            assert_eq!(problems(&format!("Zoë {link}=\n{rest}")), [(1, RAW_EMAIL)], "{rest}");
+        }
+    }
+
+    #[test]
+    fn soft_break_in_the_last_move_is_found() {
+        for last_move in ["tim=\ner.3", "t=\nim=\ner.3"] {
+            let link = solution_link(BEST_MOVES).replace("timer.3", last_move);
+            assert_eq!(problems(&format!("Zoë {link}")), [(1, RAW_EMAIL)], "{link}");
+        }
+    }
+
+    #[test]
+    fn soft_break_is_found_in_a_stored_link_with_a_long_address() {
+        let link = format!("file:///{}/play.html#lab+3{}", "ë".repeat(160), ";timer+1".repeat(20));
+        let text = wrap(&format!("Zoë {link}"), str::len, 75, "=");
+        assert!(matches!(problems(&text)[..], [(_, RAW_EMAIL)]), "{text}");
+    }
+
+    #[test]
+    fn first_line_of_a_link_is_found_without_the_rest() {
+        let first_line = &solution_link(BEST_MOVES)[..75];
+        assert_eq!(problems(&format!("Zoë Müller {first_line}=")), [(1, RAW_EMAIL)]);
+    }
+
+    #[test]
+    fn escapes_are_found_without_soft_breaks() {
+        let link = solution_link(BEST_MOVES);
+        for line in [
+            format!("Zo=C3=AB {link}"),
+            format!("Zoë {}", link.replace('#', "=23")),
+            format!("Zoë {}", outlook_redirect(&link).replace('=', "=3D")),
+        ] {
+            assert_eq!(problems(&line), [(1, RAW_EMAIL)], "{line}");
+        }
+    }
+
+    #[test]
+    fn proofpoint_link_is_found_even_if_nested_or_wrapped() {
+        for link in [
+            "https://urldefense.proofpoint.com/v1/url?u=http://a/%23story.lab.3&k=abc",
+            "https://urldefense.proofpoint.com/v2/url?u=http-3A__a_-23story.lab.3&d=DwMFaQ&e=",
+            "https://urldefense.com/v3/__http://a/*story.lab.3__;Iw!!ABC$",
+            "https://urldefense.com/v3/__https://filter.example/?url=http*3A*2F*2Fa*2F*23story.lab.3__;JSUlJSU!!ABC$",
+        ] {
+            for link in [link, &outlook_redirect(link), &outlook_redirect(&outlook_redirect(link))] {
+                assert_eq!(problems(&format!("Zoë {link}\n\nŽák,{link}")), [(1, PROOFPOINT), (3, PROOFPOINT)]);
+
+                for name_length in 1..40 {
+                    let text = wrap(&format!("{} {link}", "ë".repeat(name_length)), str::len, 76, "");
+                    assert!(matches!(problems(&text)[..], [(_, PROOFPOINT)]), "{text}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn other_equals_signs_are_readable() {
+        let link = solution_link(BEST_MOVES);
+        for first_line in [
+            "Zoë =".to_string(),
+            "=".repeat(72),
+            "Zoë group=C1 id=41".to_string(),
+            "Zoë https://files.example/?key=MA=".to_string(),
+            "Zoë https://files.example/?view=3D".to_string(),
+            "Zoë https://files.example/#key=".to_string(),
+            format!("Zoë {link}="),
+            format!("Zoë {}", outlook_redirect(&link)),
+        ] {
+            for rest in [format!("Bob {link}"), format!("Bob\n{link}"), link.clone(), outlook_redirect(&link)] {
+                assert_eq!(problems(&format!("{first_line}\n{rest}")), [], "{first_line}\n{rest}");
+            }
+        }
+    }
+}
