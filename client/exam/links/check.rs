@@ -83,19 +83,7 @@ fn format_aligned(rows: Vec<ResultRow>) -> String {
 mod tests {
     use super::*;
     use crate::exam::links::list::parse_list;
-    use crate::exam::links::mail;
-    use crate::exam::links::test_filters::redirect_variants;
-    use crate::stories::level::LEVELS;
-    use crate::stories::link;
-
-    /// A shortest solution to the first level.
-    const BEST_MOVES: &str = "timer 1\ntimer 2\ntimer 3";
-
-    /// Returns the full URL of a solution to the first level. `moves` holds the solution's commands, one per line.
-    fn solution_link(moves: &str) -> String {
-        let level = LEVELS[0].text;
-        format!("http://127.0.0.1:8080/#{}", link::encode_fragment(&format!("{level}{moves}")))
-    }
+    use crate::exam::links::test_links::{BEST_MOVES, link_variants, outlook_redirect, solution_link, wrap};
 
     fn find_submissions(text: &str) -> Vec<Submission> {
         parse_list(text).submissions
@@ -115,11 +103,6 @@ mod tests {
     fn finds_links_in_all_formats() {
         let link = solution_link(BEST_MOVES);
         let (base_url, fragment) = link.split_once('#').unwrap();
-        let wrap = |width: usize, line_suffix: &str| {
-            let line = format!("s1 {link}");
-            let parts: Vec<&str> = line.as_bytes().chunks(width).map(|part| str::from_utf8(part).unwrap()).collect();
-            parts.join(&format!("{line_suffix}\r\n"))
-        };
 
         for text in [
             // Plain text, CSV and emails.
@@ -136,6 +119,8 @@ mod tests {
             format!("s1;=HYPERLINK(\"{link}\")"),
             // An invisible character in the link.
             format!("s1 {}\u{200b}{}", &link[..70], &link[70..]),
+            // An escape in the story.
+            format!("s1 {}", link.replace("..timer.2", "=2E.timer.2")),
             // Other addresses of the page.
             format!("s1 file:///home/me/play.html#{fragment}"),
             format!("s1 https://archive.example/2026/{link}"),
@@ -144,13 +129,10 @@ mod tests {
                 "s1 https://a.example/?url={}%23{fragment}&data=05%7C02",
                 base_url.replace(':', "%3A").replace('/', "%2F")
             ),
-            format!("s1 https://a.example/v3/__{base_url}*{fragment}__;Iw!!ABC$"),
             format!("s1 https://a.example/v2/___{link}___.YzJ1OnVuaQ"),
             format!("s1 https://a.example/?from=https%3A%2F%2Fb.example&url={}", link.replace('#', "%23")),
             // Wrapped by mail programs.
-            wrap(76, ""),
-            wrap(100, "="),
-            wrap(70, "="),
+            wrap(&format!("s1 {link}"), str::len, 76, ""),
         ] {
             let expected = "reached with 3 moves, the fewest".to_string();
             assert_eq!(names_and_results(&text), [("s1".to_string(), expected)], "{text}");
@@ -158,72 +140,38 @@ mod tests {
     }
 
     #[test]
-    fn handles_non_ascii_names_in_encoded_or_wrapped_lines() {
-        let direct_link = solution_link(BEST_MOVES);
-        let mut links = redirect_variants(&direct_link);
-        links.push(direct_link);
+    fn handles_non_ascii_names_in_wrapped_lines() {
+        // A mail program may count bytes, characters or columns.
+        let measures: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), display_width];
 
-        let names = ["Jürgen", "René", "Zoë Müller-Lüdenscheidt", "李小龙", "Александра Петрова"];
-        for name in names {
-            for link in &links {
-                for text in encoded_and_wrapped_variants(&format!("{name} {link}")) {
-                    let expected = "reached with 3 moves, the fewest".to_string();
-                    assert_eq!(names_and_results(&text), [(name.to_string(), expected)], "{text}");
+        for name in ["Jürgen", "René", "Zoë Müller-Lüdenscheidt", "李小龙", "Александра Петрова"]
+        {
+            for link in link_variants(&solution_link(BEST_MOVES)) {
+                for measure in measures {
+                    for width in [72, 78] {
+                        let text = wrap(&format!("{name} {link}"), measure, width, "");
+                        assert_eq!(
+                            result_lines(&text),
+                            [format!("{name}: reached with 3 moves, the fewest")],
+                            "{text}"
+                        );
+                    }
                 }
             }
         }
     }
 
-    /// Returns the line as various mail programs would send it.
-    fn encoded_and_wrapped_variants(line: &str) -> Vec<String> {
-        // In the mail encoding quoted-printable (`ü` becomes `=C3=BC`), from UTF-8 and, if possible, from Latin-1.
-        let utf8_parts = quoted_printable_parts(line.as_bytes());
-        let mut variants = vec![utf8_parts.concat(), wrap_parts(&utf8_parts, str::len, 75, "=")];
-        if line.chars().all(|c| c <= '\u{ff}') {
-            let latin1: Vec<u8> = line.chars().map(|c| c as u8).collect();
-            variants.push(wrap_parts(&quoted_printable_parts(&latin1), str::len, 75, "="));
-        }
-
-        // Not encoded, and wrapped by a program that counts bytes, characters or columns.
-        let chars: Vec<String> = line.chars().map(String::from).collect();
-        let measures: [fn(&str) -> usize; 3] = [str::len, |text| text.chars().count(), display_width];
-        for measure in measures {
-            for width in [72, 78] {
-                variants.push(wrap_parts(&chars, measure, width, ""));
-                variants.push(wrap_parts(&chars, measure, width, "="));
-            }
-        }
-        variants
-    }
-
-    /// Encodes each byte as quoted-printable.
-    fn quoted_printable_parts(bytes: &[u8]) -> Vec<String> {
-        let encode =
-            |byte: u8| if byte.is_ascii() && byte != b'=' { char::from(byte).into() } else { format!("={byte:02X}") };
-        bytes.iter().copied().map(encode).collect()
-    }
-
-    /// Concatenates `parts`, breaking lines at `width`. `measure` returns the width of a part. `line_suffix` is added
-    /// before each line break.
-    fn wrap_parts(parts: &[String], measure: fn(&str) -> usize, width: usize, line_suffix: &str) -> String {
-        let mut text = String::new();
-        let mut column = 0;
-        for part in parts {
-            if column + measure(part) > width {
-                text.push_str(&format!("{line_suffix}\r\n"));
-                column = 0;
-            }
-            text.push_str(part);
-            column += measure(part);
-        }
-        text
-    }
-
     #[test]
-    fn keeps_names_that_resemble_quoted_printable() {
-        let link = solution_link(BEST_MOVES);
-        assert_eq!(names_and_results(&format!("s1 group=C1 id=41 {link}"))[0].0, "s1 group=C1 id=41");
-        assert_eq!(mail::decode_name("s2 id=41", true), "s2 id=41");
+    fn wrapped_redirect_is_not_joined_to_the_next_student() {
+        // Varying the lengths moves the line break through every position of the redirect.
+        for length in 0..80 {
+            let link = solution_link(&format!("# {}\ntimer 1", "x".repeat(length)));
+            let name = "s".repeat(1 + length / 4);
+
+            let wrapped = wrap(&format!("{name} {}", outlook_redirect(&link)), str::len, 76, "");
+            let expected = [&name, "Zoë"].map(|name| format!("{name}: not reached; 1 move so far"));
+            assert_eq!(result_lines(&format!("{wrapped}\nZoë {link}")), expected, "{wrapped}");
+        }
     }
 
     #[test]
@@ -257,8 +205,8 @@ mod tests {
 
     #[test]
     fn redirect_links_are_attributed_to_the_right_students() {
-        let unsolved_links = redirect_variants(&solution_link("timer 1"));
-        let solved_links = redirect_variants(&solution_link(BEST_MOVES));
+        let unsolved_links = link_variants(&solution_link("timer 1"));
+        let solved_links = link_variants(&solution_link(BEST_MOVES));
         for (unsolved, solved) in unsolved_links.iter().zip(solved_links) {
             let rows = result_lines(&format!("s1 {unsolved}\ns2 {solved}\ns3"));
             let expected = ["s1: not reached; 1 move so far", "s2: reached with 3 moves, the fewest", "s3: no link"];
@@ -325,8 +273,7 @@ mod tests {
 
     /// In each list, `LINK` stands for a link. Each expected row is a name, followed by `?` if it has no link.
     fn assert_names(cases: &[(&str, &[&str])]) {
-        let direct_link = solution_link(BEST_MOVES);
-        for link in redirect_variants(&direct_link).iter().chain([&direct_link]) {
+        for link in &link_variants(&solution_link(BEST_MOVES)) {
             for (list, expected) in cases {
                 let submissions = find_submissions(&list.replace("LINK", link)).into_iter();
                 let rows: Vec<String> =

@@ -12,15 +12,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_lab::play::Story;
 use raft_lab::text::shorten;
 
-use super::lines::{JoinedLine, Line, join_lines};
-use super::mail;
-use super::name::{abbreviate_name, choose_name, extract_name, find_address};
-use super::scan::{decode_story, is_fragment_char, next_link};
+use super::lines::{Line, join_lines, non_empty_lines};
+use super::name::{abbreviate_name, choose_name, find_address};
+use super::redirect::unwrap_redirects;
+use super::scan::next_link;
 use super::table::{Column, Columns, find_header, is_part_of_row, join_row, mark_empty_cells};
-use crate::stories::link::STORY_PREFIX;
+use super::wrapped::{join_wrapped_redirect, join_wrapped_story};
 
 pub struct List {
     /// One for each link, and one for each name without a link.
@@ -53,11 +52,7 @@ struct Link {
 }
 
 pub fn parse_list(text: &str) -> List {
-    let lines = mail::restore_lines(&mark_empty_cells(text));
-    let lines = join_lines(lines, join_wrapped_story);
-    let lines = join_lines(lines, join_row);
-    // Lines that are wrapped with a final `=` suggest that a mail program has encoded the text, including the names.
-    let is_mail_encoded = mail::has_soft_breaks(text);
+    let lines = restore_lines(text);
 
     let mut warnings = String::new();
     let mut student_lines = &lines[..];
@@ -69,7 +64,7 @@ pub fn parse_list(text: &str) -> List {
         columns = Columns::from_header(&lines[index].text);
     }
 
-    let parsed_lines = student_lines.iter().map(|line| parse_line(line, &columns, is_mail_encoded));
+    let parsed_lines = student_lines.iter().map(|line| parse_line(line, &columns));
     let mut students = attach_bare_links(parsed_lines);
     distinguish_equal_names(&mut students);
 
@@ -86,6 +81,20 @@ pub fn parse_list(text: &str) -> List {
         }
     }
     List { submissions, warnings }
+}
+
+/// Returns the non-empty lines of the text. Each wrapped link or row is on one line, and each redirect is replaced by
+/// the original link.
+fn restore_lines(text: &str) -> Vec<Line> {
+    let lines = non_empty_lines(&mark_empty_cells(text));
+
+    let mut lines = join_lines(lines, join_wrapped_redirect);
+    for line in &mut lines {
+        line.text = unwrap_redirects(&line.text);
+    }
+
+    let lines = join_lines(lines, join_wrapped_story);
+    join_lines(lines, join_row)
 }
 
 /// Moves the links of a *bare* line, which has nothing else, to the line above, if that has no link. The bare lines
@@ -130,27 +139,22 @@ fn distinguish_equal_names(students: &mut [ParsedLine]) {
 }
 
 /// Splits a line into its links and the texts around them, and finds the student in these texts.
-fn parse_line(line: &Line, columns: &Columns, is_mail_encoded: bool) -> ParsedLine {
-    let decode = |text: &str| mail::decode_name(text, is_mail_encoded);
-
+fn parse_line(line: &Line, columns: &Columns) -> ParsedLine {
     let mut fragments = Vec::new();
     let mut other_texts = Vec::new();
     let mut rest = line.text.as_str();
     while let Some(link) = next_link(rest) {
-        other_texts.push(decode(link.before));
+        other_texts.push(link.before.to_string());
         fragments.push(link.fragment);
         rest = link.after;
     }
-    other_texts.push(decode(rest));
+    other_texts.push(rest.to_string());
 
-    let cells = |column| columns.cells_of(&line.text, column, decode);
+    let cells = |column| columns.cells_of(&line.text, column);
     let address = other_texts.iter().find_map(|text| find_address(text));
     let id = address.or_else(|| cells(Column::Id).into_iter().next());
 
-    let name_texts = match columns.texts_around_link_cells(&line.text) {
-        Some(texts) => texts.iter().map(|text| decode(text)).collect(),
-        None => other_texts.clone(),
-    };
+    let name_texts = columns.texts_around_link_cells(&line.text).unwrap_or_else(|| other_texts.clone());
     let mut name = choose_name(&name_texts, &cells(Column::Name));
     if name.is_empty() {
         name = id.clone().unwrap_or_default();
@@ -189,65 +193,4 @@ fn without_repetitions(fragments: &[String]) -> Vec<String> {
 fn is_prefix_of_longer(fragment: &str, sorted: &[String]) -> bool {
     let next_index = sorted.partition_point(|other| other.as_str() <= fragment);
     sorted.get(next_index).is_some_and(|next| next.starts_with(fragment))
-}
-
-/// Joins the lines of a link that a mail program has wrapped without marking the line break. [`mail::restore_lines`]
-/// cannot do this, because the end of such a link is found only by decoding its story.
-fn join_wrapped_story(lines: &[&str]) -> JoinedLine {
-    let candidates = &lines[..lines.len().min(mail::MAX_WRAPPED_LINES)];
-    let line_count = count_lines_to_join(candidates);
-    JoinedLine { text: lines[..line_count].concat(), line_count }
-}
-
-/// Returns the number of lines that the link in `lines[0]` spans, or 1 if that line does not end with a wrapped story.
-///
-/// A name can look like the end of a story. Here the first three lines could be one link, but `Bob` is a name:
-///
-/// ```text
-/// Ada http://127.0.0.1:8080/#story.lab.3..timer.1..deliver..timer.2..deliver
-/// ..timer.3..deliver..timer.1..deliver..timer.2..deliver..timer.3..deliver
-/// Bob
-/// http://127.0.0.1:8080/#story.…
-/// ```
-fn count_lines_to_join(lines: &[&str]) -> usize {
-    if trailing_story_fragment(lines[0]).is_none() {
-        return 1;
-    }
-
-    let continuations = lines.windows(2).take_while(|pair| may_continue_story(pair[0], pair[1]));
-    let with_last_line = 1 + continuations.count();
-    if with_last_line == 1 {
-        return 1;
-    }
-    let without_last_line = with_last_line - 1;
-
-    // The last of these lines is probably a name if a link without a name follows it. Try the likelier count first.
-    let following_lines = &lines[with_last_line..];
-    let following_link = following_lines.first().and_then(|line| next_link(line));
-    let is_last_likely_a_name = following_link.is_some_and(|link| extract_name(link.before).is_empty());
-    let mut counts_to_try = [with_last_line, without_last_line];
-    if is_last_likely_a_name {
-        counts_to_try.reverse();
-    }
-
-    counts_to_try.into_iter().find(|count| ends_with_valid_story(&lines[..*count].concat())).unwrap_or(1)
-}
-
-fn may_continue_story(previous_line: &str, line: &str) -> bool {
-    let is_long_enough_to_be_wrapped = previous_line.len() >= mail::MIN_WRAP_WIDTH;
-    is_long_enough_to_be_wrapped && line.chars().all(is_fragment_char)
-}
-
-/// Returns the fragment of the line's first link, if it encodes a story and ends the line.
-fn trailing_story_fragment(line: &str) -> Option<String> {
-    let link = next_link(line)?;
-    if link.after.is_empty() && link.fragment.starts_with(STORY_PREFIX) { Some(link.fragment) } else { None }
-}
-
-/// Returns true if the line ends with a link to a story that parses without errors.
-fn ends_with_valid_story(line: &str) -> bool {
-    let Some(fragment) = trailing_story_fragment(line) else { return false };
-    let Some(story) = decode_story(&fragment) else { return false };
-    let parse_error = Story::read(&story).wrong;
-    parse_error.is_none()
 }

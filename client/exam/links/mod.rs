@@ -4,7 +4,7 @@
 //!
 //! - `check` scores each solution, and formats the results.
 //! - `list` pairs the names with the links. In a line, `scan` finds a link, `name` the student, and `table` the cells.
-//! - `mail` and `redirect` undo what mail programs and mail filters have done to the links.
+//! - `wrapped` and `redirect` undo what mail programs and mail filters have done to the links.
 //! - `unreadable` finds the links that they cannot restore.
 //! - `lines` splits and joins the lines, and `encoding` reads those that are not UTF-8.
 
@@ -12,16 +12,14 @@ mod check;
 mod encoding;
 mod lines;
 mod list;
-mod mail;
 mod name;
 mod redirect;
 mod scan;
 mod table;
 #[cfg(test)]
-mod test_filters;
-#[cfg(test)]
 mod test_links;
 mod unreadable;
+mod wrapped;
 
 use std::fs::File;
 use std::io::{self, Read};

@@ -13,13 +13,8 @@ use crate::stories::link::{self, INVISIBLE_CHARS, STORY_PREFIX};
 /// Characters that may surround a link. They are part of neither the link nor the student's name.
 pub const DELIMITERS: [char; 16] =
     [' ', '\t', ',', ';', ':', '"', '\'', '<', '>', '(', ')', '[', ']', '|', '=', '\u{a0}'];
-/// The forms that the `#` before a fragment can take.
-const FRAGMENT_MARKERS: [&str; 5] = [
-    "#", "%23",   // Percent-encoded by a mail filter.
-    "%2523", // Percent-encoded twice.
-    "=23",   // In quoted-printable, an encoding for emails.
-    "*",     // Replaced by the Proofpoint mail filter.
-];
+/// The forms that the `#` before a fragment can take. A mail filter may have percent-encoded it once or twice.
+const FRAGMENT_MARKERS: [&str; 3] = ["#", "%23", "%2523"];
 /// Earlier versions wrote a story without the prefix `story.`, and with these characters too: `#lab+3;timer+1`.
 const LEGACY_FRAGMENT_CHARS: &str = "+;~':!*()";
 
@@ -85,8 +80,8 @@ fn find_fragment_start(text: &str) -> Option<usize> {
     None
 }
 
-/// Reads the fragment at the start of `text`. Returns it, and the rest of the text. Escapes are converted from
-/// quoted-printable (`=3B`) to percent-encoding (`%3B`), and invisible characters are dropped.
+/// Reads the fragment at the start of `text`. Returns it, and the rest of the text. An escape such as `=3B`
+/// becomes `%3B`, so that it does not cut the story short. Invisible characters are dropped.
 fn read_fragment(text: &str) -> (String, &str) {
     let mut fragment = String::new();
     let mut rest = text;

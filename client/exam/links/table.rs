@@ -48,10 +48,10 @@ impl Columns {
     }
 
     /// Returns the row's cells in the columns of one kind, except for those that are empty or have a link.
-    pub fn cells_of(&self, row: &str, wanted: Column, decode: impl Fn(&str) -> String) -> Vec<String> {
+    pub fn cells_of(&self, row: &str, wanted: Column) -> Vec<String> {
         let cells = split_cells(row, self.separator).into_iter().zip(&self.columns);
         let wanted_cells = cells.filter(|(cell, column)| **column == wanted && next_link(cell).is_none());
-        wanted_cells.map(|(cell, _)| extract_name(&decode(cell))).filter(|cell| !cell.is_empty()).collect()
+        wanted_cells.map(|(cell, _)| extract_name(cell)).filter(|cell| !cell.is_empty()).collect()
     }
 }
 

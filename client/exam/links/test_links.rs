@@ -19,6 +19,13 @@ pub fn outlook_redirect(link: &str) -> String {
     format!("https://eur03.filter.example/?url={target}&data=05,02&sdata=abc=")
 }
 
+/// Returns the link itself, in one redirect, and in two.
+pub fn link_variants(link: &str) -> [String; 3] {
+    let redirect = outlook_redirect(link);
+    let nested_redirect = outlook_redirect(&redirect);
+    [link.to_string(), redirect, nested_redirect]
+}
+
 /// Breaks the line at `width`, as counted by `measure`. `line_suffix` is added before each line break.
 pub fn wrap(line: &str, measure: fn(&str) -> usize, width: usize, line_suffix: &str) -> String {
     let mut text = String::new();

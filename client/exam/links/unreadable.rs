@@ -12,9 +12,9 @@
 //! The mail filter Proofpoint replaces each link by a [redirect](super::redirect) in a format of its own.
 
 use super::lines::non_empty_lines;
-use super::mail::MAX_WRAP_WIDTH;
 use super::redirect::MAX_NESTED_REDIRECTS;
 use super::scan::{first_fragment, is_fragment_char, is_valid_story};
+use super::wrapped::MAX_WRAP_WIDTH;
 use crate::stories::link::{decode_escaped_bytes, decode_escapes};
 
 /// Quoted-printable for the `#` before a story, and for the `=` before the target of a redirect.
