@@ -1,4 +1,4 @@
-//! Recognises two forms of links that are not decoded. Read as plain text, such a link could count as no link, as a
+//! Recognizes two forms of links that are not decoded. Read as plain text, such a link could count as no link, as a
 //! shorter story, or as the link of another student.
 //!
 //! The raw source of an email is usually in the encoding *quoted-printable*. It writes a special byte as `=` and two
@@ -13,8 +13,7 @@
 
 use super::lines::non_empty_lines;
 use super::redirect::MAX_NESTED_REDIRECTS;
-use super::scan::{first_fragment, is_fragment_char, is_valid_story};
-use super::wrapped::MAX_WRAP_WIDTH;
+use super::scan::first_fragment;
 use crate::stories::link::{decode_escaped_bytes, decode_escapes};
 
 /// Quoted-printable for the `#` before a story, and for the `=` before the target of a redirect.
@@ -22,7 +21,7 @@ const ENCODED_LINK_SIGNS: [&str; 5] = ["=23story", "=23lab+", "=23%23", "=3Dhttp
 /// The start of the path in each version of Proofpoint's format.
 const PROOFPOINT_SIGNS: [&str; 4] = ["/v1/url?u", "/v2/url?u", "/v3/__http", "/v3/__file"];
 
-const RAW_EMAIL: &str = "this is the raw source of an email (quoted-printable); \
+const RAW_EMAIL: &str = "this looks like the raw source of an email (quoted-printable); \
                          open the email in a mail program, and copy the name and the link from there";
 const PROOFPOINT: &str = "the mail filter Proofpoint has rewritten this link; \
                           open the link in a browser, and copy the address from there";
@@ -91,49 +90,33 @@ fn has_proofpoint_link(text: &str) -> bool {
     PROOFPOINT_SIGNS.iter().any(|sign| decoded.contains(sign))
 }
 
-/// Returns true if the `=` after `content` is a soft break in a story. It may also end some other URL, or be a stray
-/// character after a whole link.
+/// Returns true if the `=` after `content` may be a soft break in a story. The part before it can be a valid, shorter
+/// story, so it is never graded.
 fn is_story_cut(content: &str, next: &str) -> bool {
     let last_word = content.rsplit([' ', '\t', ',', '"']).next().unwrap_or_default();
-
-    // No whole solution fits in a line of an email. Measure only the word, because the teacher may have added a name.
-    if last_word.len() <= MAX_WRAP_WIDTH && is_story_up_to_equals_sign(&format!("{last_word}=")) {
-        return true;
+    if let Some(after_story) = text_after_story(last_word) {
+        return is_empty_or_cut_escape(&after_story);
     }
 
-    // The next line continues the story up to another soft break.
-    let joined = format!("{last_word}{next}");
-    if first_fragment(next).is_none() && is_story_up_to_equals_sign(&joined) {
-        return true;
-    }
-
-    // The next line completes the story.
-    let Some((fragment, _)) = first_fragment(&joined) else { return false };
-    let is_in_one_line = [last_word, next].into_iter().filter_map(first_fragment).any(|(part, _)| part == fragment);
-    if is_in_one_line {
-        return false;
-    }
-
-    // A name after a stray `=` makes the story invalid. So does a student's mistake, but a name contains no `..`.
-    let continuation = next.split(|c| !is_fragment_char(c)).next().unwrap_or_default();
-    is_valid_story(&fragment) || continuation.contains("..")
+    // The break may fall before the story can be recognized, as in `#st=`.
+    first_fragment(next).is_none() && text_after_story(&format!("{last_word}{next}")).is_some()
 }
 
-/// Returns true if the text has a link to a story, and only a `=` after it.
-fn is_story_up_to_equals_sign(text: &str) -> bool {
+/// If the text has a link to a story, returns what follows the story.
+fn text_after_story(text: &str) -> Option<String> {
     // The URL may have begun on an earlier line.
     let url = format!("://{text}");
-    let Some((fragment, rest)) = first_fragment(&url) else { return false };
+    let (fragment, rest) = first_fragment(&url)?;
 
     // A stored link may lack the prefix, as in `#lab+3;timer+1`. In a redirect, its `+` is `%2B`.
     let is_story = fragment.starts_with("story") || fragment.contains('+') || fragment.contains("%2B");
+    if is_story { Some(rest.to_string()) } else { None }
+}
 
-    // The `=` may also fall inside an escape such as `%3B`.
-    let after_cut_escape = match rest.strip_prefix('%') {
-        Some(digits) => digits.trim_start_matches(|c: char| c.is_ascii_hexdigit()),
-        None => rest,
-    };
-    is_story && after_cut_escape == "="
+/// A soft break may also fall inside an escape such as `%3B`.
+fn is_empty_or_cut_escape(text: &str) -> bool {
+    let Some(digits) = text.strip_prefix('%') else { return text.is_empty() };
+    digits.chars().all(|c| c.is_ascii_hexdigit())
 }
 
 #[cfg(test)]
@@ -162,7 +145,7 @@ mod tests {
     #[test]
     fn soft_break_after_a_valid_shorter_story_is_found() {
         let link = solution_link("timer 1");
-        for rest in ["..timer.2..timer.3", "..timer.2 Thanks", "..timer.2..typo", ".=\n.timer.2"] {
+        for rest in ["..timer.2..timer.3", "..timer.2 Thanks", "..timer.2..typo", ".=\n.timer.2", "Bob", ""] {
             assert_eq!(problems(&format!("Zoë {link}=\n{rest}")), [(1, RAW_EMAIL)], "{rest}");
         }
     }
@@ -229,7 +212,6 @@ mod tests {
             "Zoë https://files.example/?key=MA=".to_string(),
             "Zoë https://files.example/?view=3D".to_string(),
             "Zoë https://files.example/#key=".to_string(),
-            format!("Zoë {link}="),
             format!("Zoë {}", outlook_redirect(&link)),
         ] {
             for rest in [format!("Bob {link}"), format!("Bob\n{link}"), link.clone(), outlook_redirect(&link)] {

@@ -19,7 +19,7 @@ use crate::terminal::width::display_width;
 const MAX_WRAPPED_LINES: usize = 2000;
 /// Mail programs usually wrap lines at a width between these two.
 const MIN_WRAP_WIDTH: usize = 60;
-pub const MAX_WRAP_WIDTH: usize = 80;
+const MAX_WRAP_WIDTH: usize = 80;
 
 /// Joins `lines[0]` with the following lines if it ends with a wrapped redirect.
 pub fn join_wrapped_redirect(lines: &[&str]) -> JoinedLine {

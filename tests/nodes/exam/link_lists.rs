@@ -53,7 +53,7 @@ fn list_with_unreadable_links_gets_no_table() {
 
     let messages: Vec<&str> = utf8(&output.stderr).lines().collect();
     let [raw_email, proofpoint, summary] = messages[..] else { panic!("{messages:?}") };
-    assert!(raw_email.contains("ä.csv, line 2: this is the raw source of an email"), "{raw_email}");
+    assert!(raw_email.contains("ä.csv, line 2: this looks like the raw source of an email"), "{raw_email}");
     assert!(proofpoint.contains("ä.csv, line 5: the mail filter Proofpoint"), "{proofpoint}");
     assert!(summary.contains("nothing was graded"), "{summary}");
 }
