@@ -11,7 +11,7 @@ use std::sync::mpsc::SyncSender;
 
 use raft_lab::program::current_exe_command;
 use raft_lab::settings::cluster::Cluster;
-use raft_lab::settings::{self, CliAction, Settings};
+use raft_lab::settings::{self, node::CliAction, node::Settings};
 use raft_lab::types::NodeId;
 use raft_lab::wire::MAX_LINE_BYTES;
 
@@ -41,7 +41,7 @@ pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, extra_se
 /// Parses `arguments` with the node's settings parser. `command` is the client's subcommand, for the error message.
 pub fn parse_node_settings(command: &str, arguments: &[String]) -> Result<Settings, Failure> {
     let empty_environment = |_: &str| None;
-    let action = settings::read(arguments, empty_environment).map_err(Failure::Usage)?;
+    let action = settings::node::read(arguments, empty_environment).map_err(Failure::Usage)?;
     match action {
         CliAction::Run(settings) => Ok(*settings),
         // The arguments contain `--help` or `--version`.
@@ -159,7 +159,7 @@ fn node_command(arguments: Vec<String>) -> Command {
 
     // Remove the node's configuration variables from the environment, so that only `arguments` configure the node.
     // Do not clear the whole environment: Windows cannot open a socket without `SystemRoot`.
-    for name in settings::variables() {
+    for name in settings::node::variables() {
         command.env_remove(name);
     }
 

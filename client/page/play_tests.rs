@@ -7,8 +7,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
+use raft_lab::event::{Event, EventKind};
 use raft_lab::verify::logs::{LogReader, Logs, Verdict, check_properties};
 use raft_lab::verify::property::Property;
 

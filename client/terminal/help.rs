@@ -42,7 +42,7 @@ pub fn format_page(page: &HelpPage, groups: &[Group]) -> String {
         HelpPage::Version => format!("client (raft-lab) {VERSION}, data format {DATA_FORMAT}\n"),
         HelpPage::Overview => format_overview(groups),
         HelpPage::AllCommands => format_all_commands(groups),
-        HelpPage::Command(command) if command.name() == "node" => settings::help(),
+        HelpPage::Command(command) if command.name() == "node" => settings::node::help(),
         HelpPage::Command(command) => format!("Usage: client {}\n\n{}", command.usage, command.help),
     }
 }

@@ -5,7 +5,7 @@ use std::env;
 use std::io;
 
 use raft_lab::event::paint::{is_ansi_terminal, is_color_disabled};
-use raft_lab::settings::Color;
+use raft_lab::settings::node::Color;
 use raft_lab::types::NodeId;
 
 use crate::terminal::options::Arguments;

@@ -23,7 +23,6 @@ pub(crate) fn time_of_line(line: &Event, previous: Duration) -> Duration {
 /// of the preceding line, and may already be past 24:00.
 ///
 /// For example, after 23:59, the time 00:01 becomes 24:01. But 23:30 stays as it is: the clock may have been set back.
-#[doc(hidden)]
 pub fn time_after(at: Duration, previous: Duration) -> Duration {
     add_days_until(at, previous.saturating_sub(MAX_CLOCK_SETBACK))
 }

@@ -28,8 +28,7 @@ pub mod order;
 #[doc(hidden)]
 pub mod paint;
 mod reason;
-#[doc(hidden)]
-pub mod repeats;
+pub(crate) mod repeats;
 mod settings;
 mod span;
 mod start;

@@ -14,12 +14,11 @@ use crate::types::NodeId;
 pub use super::cause::{Cause, CauseRef, needs, shows};
 
 // On which day a line was printed, given that it shows only the time of day.
-pub use super::days::{DAY, span, start_days, time_after};
+pub use super::days::{DAY, time_after};
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
 /// order. `event_of` returns the parsed form of a line. If it returns `None` for any line, nothing is sorted.
-#[allow(clippy::ptr_arg, reason = "the signature is released")]
-pub fn sort<T>(lines: &mut Vec<T>, event_of: impl Fn(&T) -> Option<&Event>) {
+pub fn sort<T>(lines: &mut [T], event_of: impl Fn(&T) -> Option<&Event>) {
     // Split the lines into one *stream* (sequence of events) per node.
     let mut events_by_node: BTreeMap<NodeId, Vec<&Event>> = BTreeMap::new();
     for line in lines.iter() {

@@ -29,7 +29,6 @@ pub fn is_color_disabled(env_var: impl Fn(&str) -> Option<String>) -> bool {
 
 /// Returns true if `stream` is a terminal that interprets colour codes. Such a terminal sets `TERM` or, in the case of
 /// Windows Terminal, `WT_SESSION`. The classic Windows console sets neither, and would print the codes as text.
-#[doc(hidden)]
 pub fn is_ansi_terminal(stream: &impl IsTerminal) -> bool {
     if !stream.is_terminal() {
         return false;

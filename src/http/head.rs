@@ -54,7 +54,7 @@ impl Head {
     }
 
     /// Returns the value of a header that may appear at most once, or an error if it is repeated.
-    pub fn single_header<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, HttpError> {
+    pub(crate) fn single_header<'a>(&'a self, name: &'a str) -> Result<Option<&'a str>, HttpError> {
         let mut values = self.header_values(name);
         let first = values.next();
         let second = values.next();
@@ -82,7 +82,7 @@ impl Head {
     }
 
     /// Returns an upper bound on the size of the body.
-    pub fn max_body_len(&self) -> usize {
+    pub(crate) fn max_body_len(&self) -> usize {
         match self.framing {
             Framing::Length(length) => length,
             Framing::Chunked => MAX_BODY,

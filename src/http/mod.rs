@@ -27,11 +27,9 @@ pub mod server;
 pub mod xml_rpc;
 
 pub use error::HttpError;
-pub use head::{Head, begins, parse_head};
-pub use limits::{
-    BODY_TIMEOUT, HEAD_TIMEOUT, IDLE_TIMEOUT, MAX_BODY, MAX_CONNECTIONS, MAX_FIELDS, MAX_HEAD, MAX_REQUEST_LINE,
-    RESPONSE_TIMEOUT,
-};
+pub(crate) use head::begins;
+pub use head::{Head, parse_head};
+pub use limits::{MAX_BODY, MAX_CONNECTIONS, MAX_HEAD};
 pub use response::Response;
 
 /// The request handler of a server.

@@ -4,7 +4,7 @@
 //! `admit` the request. It then reads the body, and sends the service's `answer`. If the server itself rejects a
 //! request, the service's `refuse` builds the error response.
 //!
-//! Each connection holds a [`Slot`], one of a fixed number of places. While the connection is marked idle, it may be
+//! Each connection holds a `Slot`, one of a fixed number of places. While the connection is marked idle, it may be
 //! *evicted*: closed, so that a new connection can take its slot.
 
 use std::io::{self, Write};
@@ -13,9 +13,10 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::limits::RESPONSE_TIMEOUT;
 use super::reader::{READ_BYTES, ReadError, RequestReader};
 use super::response::Connection;
-use super::{Head, HttpError, MAX_CONNECTIONS, RESPONSE_TIMEOUT, Response, Service};
+use super::{Head, HttpError, MAX_CONNECTIONS, Response, Service};
 use crate::wire::linger::linger;
 use crate::wire::slots::{Slot, Slots};
 use crate::wire::socket;
@@ -76,7 +77,7 @@ fn reject_unavailable(stream: &TcpStream, service: &impl Service, reason: String
 }
 
 /// Serves requests on a connection until it closes. `buffered` is the input that has already been read from it.
-pub fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot: &Slot) -> io::Result<()> {
+pub(crate) fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot: &Slot) -> io::Result<()> {
     socket::set_nodelay(stream);
     let mut input = RequestReader::new(stream, buffered);
 

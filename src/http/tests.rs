@@ -1,5 +1,6 @@
 //! Tests of the HTTP server: parsing, error statuses, and connection handling.
 
+use super::limits::{MAX_FIELDS, MAX_REQUEST_LINE};
 use super::reader::{ByteSource, MAX_CHUNK_OVERHEAD, ReadError, RequestReader};
 use super::server::serve;
 use super::*;

@@ -32,6 +32,25 @@ pub fn majority_reached<T: Ord + Copy>(mut values: Vec<T>) -> T {
 }
 
 /// The conditions that the algorithm checks. `TrustRules` adds those for nodes that have lost their data.
+///
+/// To try other rules, implement both traits, and put your type into [`Config::rules`](super::Config::rules):
+///
+/// ```
+/// use raft_lab::raft::rules::Rules;
+/// use raft_lab::trust::TrustRules;
+/// use raft_lab::types::NodeId;
+///
+/// #[derive(Debug)]
+/// struct VoteTwice;
+///
+/// impl TrustRules for VoteTwice {}
+///
+/// impl Rules for VoteTwice {
+///     fn may_vote(&self, _voted_for: Option<NodeId>, _candidate: NodeId) -> bool {
+///         true
+///     }
+/// }
+/// ```
 pub trait Rules: TrustRules {
     // Terms (§5.1).
 
@@ -71,7 +90,6 @@ pub trait Rules: TrustRules {
     /// Returns true if a node that has already voted in this term still compares the logs. Figure 2 makes no exception
     /// for a repeated request. That matters if the voter or the candidate has lost data, because the first comparison
     /// then proves nothing.
-    #[doc(hidden)]
     fn checks_logs_after_voting(&self) -> bool {
         true
     }

@@ -60,6 +60,7 @@ pub enum Routing<C> {
 /// The response to a pending request.
 pub struct Response<C> {
     pub client: C,
+    #[cfg_attr(not(feature = "client"), expect(dead_code, reason = "only a story reads it"))]
     pub request: Request,
     /// The line to send to the client.
     pub answer: Answer,

@@ -7,8 +7,7 @@ use crate::settings::cluster::quote_input;
 use crate::settings::table::SETTINGS;
 
 /// The maximum length of a setting's value, in bytes.
-#[doc(hidden)]
-pub const MAX_VALUE_BYTES: usize = 4096;
+pub(super) const MAX_VALUE_BYTES: usize = 4096;
 
 /// The unparsed value of a setting.
 struct RawValue {

@@ -108,13 +108,11 @@ pub(super) const SETTINGS: [Setting; 12] = [
 ];
 
 /// Returns the names of the environment variables that hold a node's settings.
-#[doc(hidden)]
 pub fn variables() -> impl Iterator<Item = &'static str> {
     SETTINGS.iter().map(|setting| setting.variable)
 }
 
 /// Returns the name of the environment variable that holds the same setting as `flag`, if a node has that flag.
-#[doc(hidden)]
 pub fn variable_of(flag: &str) -> Option<&'static str> {
     let setting = SETTINGS.iter().find(|setting| setting.flag == flag)?;
     Some(setting.variable)
@@ -131,7 +129,6 @@ fn setting_help(setting: &Setting) -> String {
 }
 
 /// Returns the text for `--help`.
-#[doc(hidden)]
 pub fn help() -> String {
     let settings: String = SETTINGS.iter().map(setting_help).collect();
     format!(

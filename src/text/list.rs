@@ -1,7 +1,6 @@
 //! Formats lists for English sentences.
 
 /// Joins the items as `a`, `a and b`, or `a, b and c`.
-#[doc(hidden)]
 pub fn join_with_and(items: &[impl ToString]) -> String {
     join(items, "and")
 }

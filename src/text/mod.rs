@@ -4,8 +4,8 @@
 //! valid spelling, and `decode(encode(x)) == x`. For example, `5` is a number, but `05` is an error. A checksum of the
 //! text is therefore also a checksum of the value.
 //!
-//! There are two exceptions, for compatibility between versions. Responses to clients may have extra or missing
-//! [`Fields`], and strings may contain invisible characters that the encoder would escape.
+//! There are two exceptions. Responses to clients may have extra or missing fields (`fields.rs`). And strings may
+//! contain invisible characters that the encoder would escape, as in stored data of format 1.
 
 pub mod checksum;
 mod error;
@@ -27,22 +27,20 @@ pub mod utf16;
 mod value;
 
 pub use error::TextError;
-pub use fields::Fields;
+pub(crate) use fields::Fields;
 pub(crate) use line::line_codec;
-pub use line::{Field, FieldCodec};
-#[doc(hidden)]
+pub(crate) use line::{Field, FieldCodec};
 pub use list::join_with_and;
-pub use list::one_of;
+pub(crate) use list::one_of;
 pub use lock::unpoisoned;
 pub use nearest::nearest;
-pub use numbers::{MAX_NUMBER, hex, number, push_hex, push_number};
+pub use numbers::{MAX_NUMBER, number, push_hex};
+pub(crate) use numbers::{hex, push_number};
 #[cfg(feature = "client")]
 pub(crate) use quote::differs_from_legacy_quoting;
-pub use quote::{
-    Strings, cut, escape_controls, is_hidden, is_plainly_quoted, plain, push_plain, push_quoted, push_quoted_plainly,
-    quote, quoted_len, shorten, unplain, unquote,
-};
-pub use search::find;
+pub use quote::{Strings, cut, escape_controls, is_hidden, plain, push_plain, quote, shorten, unquote};
+pub(crate) use quote::{is_plainly_quoted, push_quoted, push_quoted_plainly, quoted_len, unplain};
+pub(crate) use search::find;
 pub(crate) use str_enum::str_enum;
 pub use time::{TimeOfDay, format_duration};
 pub use token::Tokens;

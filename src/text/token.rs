@@ -13,7 +13,7 @@ use super::quote::{shorten, split_quoted};
 use super::search::find;
 use super::value::Word;
 
-/// A cursor over the tokens of one line. Error messages start with the context set by [`Tokens::set_context`].
+/// A cursor over the tokens of one line. Error messages start with the context set by `set_context`.
 #[derive(Clone, Debug)]
 pub struct Tokens<'a> {
     context: &'a str,
@@ -31,19 +31,19 @@ impl<'a> Tokens<'a> {
     }
 
     /// Allows the remaining fields to be in any order, and mixed with unknown fields.
-    pub fn allow_any_field_order(&mut self) {
+    pub(crate) fn allow_any_field_order(&mut self) {
         self.unordered_fields = Some(self.rest);
     }
 
     /// Returns a cursor over the fields that may be in any order. Returns `None` if [`Tokens::allow_any_field_order`]
     /// has not been called.
-    pub fn unordered_fields(&self) -> Option<Tokens<'a>> {
+    pub(crate) fn unordered_fields(&self) -> Option<Tokens<'a>> {
         let fields = self.unordered_fields?;
         Some(Tokens { rest: fields, ..self.clone() })
     }
 
     /// Sets the context that prefixes error messages. It is usually the message type, such as `append-entries`.
-    pub fn set_context(&mut self, name: &'a str) {
+    pub(crate) fn set_context(&mut self, name: &'a str) {
         self.context = name;
     }
 
@@ -173,7 +173,7 @@ impl<'a> Tokens<'a> {
 
     /// Consumes and returns the keyword that identifies the kind of line. If there is no word, returns the rest of the
     /// line instead, so that the caller can quote it in an error.
-    pub fn take_kind(&mut self) -> &'a str {
+    pub(crate) fn take_kind(&mut self) -> &'a str {
         let kind = self.peek();
         if kind.is_empty() {
             return self.rest;
@@ -186,7 +186,7 @@ impl<'a> Tokens<'a> {
     /// Returns a cursor positioned after the space-separated `keywords`, or `None` if the line does not start with
     /// them. The caller has already consumed the line's first word, and passes it as `first`. For example,
     /// `after_words("ok", "ok watching")` checks that `watching` comes next, and skips it in the returned cursor.
-    pub fn after_words(&self, first: &str, keywords: &str) -> Option<Tokens<'a>> {
+    pub(crate) fn after_words(&self, first: &str, keywords: &str) -> Option<Tokens<'a>> {
         let after_first = keywords.strip_prefix(first)?;
         let mut cursor = self.clone();
         if after_first.is_empty() {
@@ -256,7 +256,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// Consumes a word and parses it with `parse`. `expected` describes the valid values in errors.
-    pub fn read_word<T>(
+    pub(crate) fn read_word<T>(
         &mut self,
         name: &str,
         expected: impl Display,

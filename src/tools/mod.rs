@@ -4,7 +4,7 @@
 //! - [`verify`]: checks the log output of a cluster against the rules of Raft. It shares no code with the algorithm.
 //! - [`play`]: a simulated cluster that runs in virtual time, driven by a script with one command per line.
 //!
-//! Programs use them as `raft_lab::session`, `raft_lab::verify` and `raft_lab::play`.
+//! The client uses them as `raft_lab::session`, `raft_lab::verify` and `raft_lab::play`.
 
 pub mod play;
 pub mod session;

@@ -57,7 +57,7 @@ const UNKNOWN_LOG_TERM: Term = 0;
 
 /// One node's view of which disks are trusted, including its own.
 #[derive(Clone, Debug)]
-pub struct Trust {
+pub(crate) struct Trust {
     /// This node's initial hello, without the cluster id and readmission that it learns from the log.
     local: Hello,
     /// A few decisions that tests can replace with buggy ones.
@@ -76,7 +76,7 @@ pub struct Trust {
 
 /// The result of [`Trust::check_sender`]: whether the sender of a message is trusted.
 #[derive(Debug)]
-pub enum SenderTrust {
+pub(crate) enum SenderTrust {
     Trusted,
     /// The sender is trusted, but with another disk than before. Queued replies to its old process must be dropped.
     Replaced,
@@ -90,7 +90,7 @@ pub enum SenderTrust {
 
 /// The result of [`Trust::decide_readmission`].
 #[derive(Debug)]
-pub enum Readmission {
+pub(crate) enum Readmission {
     /// The request is accepted: readmit the node with this disk.
     With(DiskId),
     /// This node is not the leader, so the client must be redirected.

@@ -64,14 +64,14 @@ impl_word! {
 const _: () = assert!(MAX_CLUSTER_SIZE == 9);
 
 /// Appends `index@term`. This runs several times per entry, so it avoids the overhead of `fmt`.
-pub fn push_id(out: &mut String, id: EntryId) {
+pub(crate) fn push_id(out: &mut String, id: EntryId) {
     push_number(out, id.index);
     out.push('@');
     push_number(out, id.term);
 }
 
 /// Parses `index@term`, where either number may be 0. The next two parsers are stricter.
-pub fn any_id(text: &str) -> Option<EntryId> {
+pub(crate) fn any_id(text: &str) -> Option<EntryId> {
     let (index, term) = text.split_once('@')?;
     Some(EntryId { term: number(term)?, index: number(index)? })
 }
@@ -90,7 +90,7 @@ fn parse_entry_id_or_zero(text: &str) -> Option<EntryId> {
 
 /// Takes the next word from a line (`tokens`), and parses it with [`parse_entry_id`]: a "real" id is not `0@0`. The two
 /// texts are for the error message.
-pub fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
+pub(crate) fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
     tokens.read_word("the entry", "INDEX@TERM with both at least 1 and without leading zeros", parse_entry_id)
 }
 
@@ -102,7 +102,7 @@ pub fn client_id(text: &str) -> Option<ClientId> {
 }
 
 /// Appends a session id in the format of [`client_id`].
-pub fn push_client(out: &mut String, client: ClientId) {
+pub(crate) fn push_client(out: &mut String, client: ClientId) {
     push_number(out, client.born);
     out.push('-');
     push_hex(out, client.nonce, 16);

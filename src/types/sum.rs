@@ -40,7 +40,7 @@ pub fn chain(sum: u32, id: EntryId, content: Content) -> u32 {
 }
 
 /// Calls [`chain`] with the id and content of `entry`.
-pub fn chain_entry(sum: u32, entry: &Entry) -> u32 {
+pub(crate) fn chain_entry(sum: u32, entry: &Entry) -> u32 {
     match &entry.command {
         Command::Noop | Command::Names(_) => chain(sum, entry.id, Content::Noop),
         Command::Append { text, .. } => chain(sum, entry.id, Content::Text(text)),

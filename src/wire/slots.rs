@@ -2,7 +2,7 @@
 //! When all slots are in use, a new connection *evicts* the one that has been idle longest: it closes that connection,
 //! and takes its slot. Without eviction, a client whose machine has disappeared would hold its slot forever.
 //!
-//! The thread that accepts connections gets a [`Slot`] for each from the pool, [`Slots`]. The connection's own thread
+//! The thread that accepts connections gets a `Slot` for each from the pool, [`Slots`]. The connection's own thread
 //! then marks the slot as idle while it waits for a request, and as busy while it handles one.
 
 use std::collections::BTreeMap;
@@ -71,7 +71,7 @@ struct Candidate<'a> {
 
 /// The slot of one connection. Dropping it frees the slot.
 #[derive(Debug)]
-pub struct Slot {
+pub(crate) struct Slot {
     slots: Arc<Slots>,
     id: u64,
     activity: Arc<Mutex<Activity>>,
@@ -87,7 +87,7 @@ impl Slots {
 
     /// Acquires a slot for a connection, which counts as idle until [`Slot::mark_busy`] is called. Returns `None` if
     /// all slots are in use and no connection is idle.
-    pub fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
+    pub(crate) fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
         let mut state = self.lock();
         let min_idle = Duration::ZERO;
         self.acquire(&mut state, stream, min_idle)
@@ -98,7 +98,7 @@ impl Slots {
     ///
     /// The timeout counts from the last time that any connection acquired a slot, not from this call. If all slots
     /// stay busy, a queue of new connections is thus rejected together, instead of each waiting in turn.
-    pub fn wait_for_slot(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
+    pub(crate) fn wait_for_slot(self: &Arc<Slots>, stream: &Arc<TcpStream>, timeout: Duration) -> Option<Slot> {
         let mut state = self.lock();
         loop {
             if let Some(slot) = self.acquire(&mut state, stream, MIN_IDLE) {
@@ -144,7 +144,7 @@ impl Slots {
     }
 
     /// Evicts the longest-idle connection, to free a file descriptor or a thread. Returns false if none is idle.
-    pub fn make_room(&self) -> bool {
+    pub(crate) fn make_room(&self) -> bool {
         self.lock().close_longest_idle(Duration::ZERO)
     }
 
@@ -158,7 +158,7 @@ impl Slots {
     }
 
     /// Returns the total number of slots.
-    pub fn capacity(&self) -> usize {
+    pub(crate) fn capacity(&self) -> usize {
         self.capacity
     }
 

@@ -1,6 +1,7 @@
-//! Formats log lines as an old release (commit cbf6e5b) printed them, for tests of backward compatibility.
+//! Formats log lines as an old release (commit cbf6e5b) printed them, to test that saved output still opens.
 
-use raft_lab::event::{Event, EventKind};
+// Both the library's tests and the client's include this file, and they reach the library by different paths.
+use super::{Event, EventKind};
 
 /// Today's lines differ in two ways. Some contain the id of a node's data directory (its *disk*), which is removed
 /// here. All end with a line number and a checksum, which `Display` leaves out anyway.

@@ -4,6 +4,7 @@
 //! - `repository.rs`: a tidy root directory, no dependencies, short files, and a name for every thread.
 //! - `determinism.rs`: the core modules have no I/O, clock or randomness of their own, so a simulation is repeatable.
 //! - `imports.rs`: which module may import which.
+//! - `library.rs`: only whole modules are hidden from `cargo doc`, and no item has a second name.
 //! - `references.rs`: no reference to a file, function or heading that does not exist.
 //! - `shell_commands.rs`: the commands in the manual and in messages work in every user's shell.
 //! - `pages.rs`: README.md is short and lists each page, a word has one definition, and a warning precedes a deletion.
@@ -14,6 +15,7 @@
 
 mod determinism;
 mod imports;
+mod library;
 mod log_excerpt;
 mod pages;
 mod project;

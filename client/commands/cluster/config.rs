@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use raft_lab::program::{read_cluster_size, would_start_empty};
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
-use raft_lab::settings::parse_on_off;
+use raft_lab::settings::node::parse_on_off;
 use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId, majority};
 
 use crate::local_node;

@@ -6,7 +6,7 @@
 
 use std::path::PathBuf;
 
-use raft_lab::settings::Settings;
+use raft_lab::settings::node::Settings;
 
 use crate::local_node::parse_node_settings;
 use crate::net::status::SizeMismatch;

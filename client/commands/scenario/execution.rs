@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_lab::settings::Settings;
+use raft_lab::settings::node::Settings;
 use raft_lab::types::NodeId;
 use raft_lab::verify::logs::{Broken, LogReader, Logs, Verdict, check_properties};
 

@@ -83,7 +83,7 @@ impl AsRef<str> for WatchedLine {
 
 /// Parses the lines of several nodes, and sorts them so that causes precede their effects.
 pub fn parse_and_sort_lines<'a>(texts: impl IntoIterator<Item = &'a str>) -> Vec<WatchedLine> {
-    let mut lines = texts.into_iter().map(WatchedLine::parse).collect();
+    let mut lines: Vec<WatchedLine> = texts.into_iter().map(WatchedLine::parse).collect();
     order::sort(&mut lines, WatchedLine::event);
     lines
 }

@@ -21,7 +21,7 @@ use crate::disk::{CheckError, DiskError, LogEnd, Published, ReceivedSnapshot, Sn
 use crate::event::Event;
 use crate::raft::ready::{HeartbeatTimer, Input};
 use crate::requests::questions::Metrics;
-use crate::settings::Settings;
+use crate::settings::node::Settings;
 use crate::store::Store;
 use crate::text::unpoisoned;
 use crate::types::message::{Message, SendChunk, StoreChunk};

@@ -155,7 +155,6 @@ pub fn format_list(store: &Store, key: &str) -> String {
 
 impl ClientAnswer {
     /// Parses a reply that rejects a request because the node is not the leader. Returns `None` for other replies.
-    #[doc(hidden)]
     pub fn not_leader(&self) -> Option<NotLeader> {
         if self.words == NO_LEADER {
             return Some(NotLeader::NoLeader);

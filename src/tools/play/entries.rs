@@ -106,7 +106,7 @@ impl Entries {
     }
 
     /// Returns a query for the entries that contain `string`.
-    pub fn query_for(&self, string: &str) -> Sought<'_> {
+    pub(crate) fn query_for(&self, string: &str) -> Sought<'_> {
         let mut query = Sought::default();
         for write in &self.writes {
             let contains_string = write.strings.iter().any(|written| written.as_ref() == string);
@@ -126,7 +126,7 @@ impl Entries {
     }
 
     /// Returns whether `event` is about any of the entries in `query`.
-    pub fn event_matches(&self, event: &Event, query: &Sought) -> bool {
+    pub(crate) fn event_matches(&self, event: &Event, query: &Sought) -> bool {
         match whole_text_of_single_entry(event) {
             Some(text) => query.texts.contains(&text),
             None => query.ids.iter().any(|id| self.is_about(event, *id)),

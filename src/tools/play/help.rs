@@ -27,9 +27,6 @@ pub enum Support {
     Unsupported,
 }
 
-/// The text of a table cell for a command that is [`Unsupported`]. Unrelated to the story command `never`.
-pub const NEVER: &str = "not possible";
-
 impl CommandHelp {
     /// Returns the description for a student's nodes, or `None` if they do not support the command.
     pub fn for_student(&self) -> Option<&'static str> {

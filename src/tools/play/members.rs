@@ -74,7 +74,7 @@ impl Members {
     }
 
     /// Parses a partition, such as `1 | 2 3`, and returns the links to cut. A node that is in no group is isolated.
-    pub fn partition_links(self, text: &str) -> Result<Vec<Direction>, String> {
+    pub(crate) fn partition_links(self, text: &str) -> Result<Vec<Direction>, String> {
         let groups = self.parse_groups(text)?;
 
         let mut listed_nodes = Vec::new();
@@ -126,7 +126,7 @@ impl Members {
     }
 
     /// Parses one or more links: `1->2`, `*->2` or `1->*`.
-    pub fn some_links(self, words: &[&str]) -> Result<Vec<Direction>, String> {
+    pub(crate) fn some_links(self, words: &[&str]) -> Result<Vec<Direction>, String> {
         let has_space_at_arrow = words.iter().any(|word| word.starts_with("->") || word.ends_with("->"));
         if words.len() > 1 && has_space_at_arrow {
             return Err("write the link without spaces: 1->2".to_string());

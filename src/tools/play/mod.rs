@@ -50,7 +50,6 @@ mod playback;
 mod script;
 mod state;
 mod timers;
-#[doc(hidden)]
 pub mod traffic;
 mod variables;
 
@@ -65,7 +64,7 @@ mod transcripts;
 pub use claims::{Claim, Finding, claim_keywords};
 pub use entries::Entries;
 pub use goal::Score;
-pub use help::{COMMANDS, CommandHelp, NEVER, Support};
+pub use help::{COMMANDS, CommandHelp, Support};
 pub use instruction::{Instruction, StubBehaviour};
 pub use members::{Direction, Members, Messages, ReadClaim};
 pub use network::InFlight;
@@ -73,11 +72,9 @@ pub use network::InFlight;
 use output::run_line;
 pub use output::{LineContent, PlayedStory, RunLine};
 pub use playback::story;
-#[doc(hidden)]
 pub use playback::story_with_variables;
 pub use script::{Line, MAX_STORY, Story, read_story};
 pub use state::ClientAnswer;
-#[doc(hidden)]
 pub use variables::{FollowerIndexes, NodeVariables, Variables};
 
 use crate::raft::Raft;
@@ -85,7 +82,6 @@ use crate::types::Persistent;
 use state::VirtualCluster;
 
 /// A simulated cluster whose nodes can be inspected. Tests compare the web page's explanations with them.
-#[doc(hidden)]
 #[derive(Default)]
 pub struct Inspector {
     cluster: VirtualCluster,

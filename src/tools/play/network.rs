@@ -20,7 +20,11 @@ pub trait Pending {
 }
 
 /// Returns the ids of the messages on `links`, or only of the one at the given 1-based `position` among them.
-pub fn select(pending: &[impl Pending], links: &[Direction], position: Option<usize>) -> Result<BTreeSet<u64>, String> {
+pub(crate) fn select(
+    pending: &[impl Pending],
+    links: &[Direction],
+    position: Option<usize>,
+) -> Result<BTreeSet<u64>, String> {
     let on_links = pending.iter().filter(|message| links.contains(&message.link()));
     let mut selected = BTreeSet::new();
     for (message_position, message) in (1..).zip(on_links) {
@@ -35,7 +39,7 @@ pub fn select(pending: &[impl Pending], links: &[Direction], position: Option<us
     Ok(selected)
 }
 
-/// Removes the messages that [`select`] finds, and returns them in send order.
+/// Removes the messages that `select` finds, and returns them in send order.
 pub fn take<M: Pending>(pending: &mut Vec<M>, links: &[Direction], position: Option<usize>) -> Result<Vec<M>, String> {
     let selected_ids = select(pending, links, position)?;
     Ok(pending.extract_if(.., |message| selected_ids.contains(&message.id())).collect())

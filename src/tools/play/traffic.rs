@@ -14,7 +14,6 @@ use crate::types::message::Message;
 use crate::types::{NodeId, Role};
 
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Traffic {
     /// By id, which is the order of sending.
     pub messages: BTreeMap<u64, SentMessage>,
@@ -22,7 +21,6 @@ pub struct Traffic {
 }
 
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct SentMessage {
     pub from: NodeId,
     pub to: NodeId,
@@ -42,7 +40,6 @@ pub enum MessageState {
 }
 
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct ClientRequest {
     pub to: NodeId,
     /// Such as `append "SET 5"`.

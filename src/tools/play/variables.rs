@@ -5,7 +5,6 @@ use crate::types::{Index, NodeId};
 
 /// The variables of all nodes, after a line of the story has changed one of them.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Variables {
     /// The number of that line, as in [`RunLine::step`](super::RunLine::step).
     pub step: usize,
@@ -14,7 +13,6 @@ pub struct Variables {
 }
 
 #[derive(Debug, PartialEq)]
-#[non_exhaustive]
 pub struct NodeVariables {
     pub voted_for: Option<NodeId>,
     /// Empty unless the node is a leader.
@@ -23,7 +21,6 @@ pub struct NodeVariables {
 
 /// A leader's nextIndex and matchIndex for one follower.
 #[derive(Debug, PartialEq)]
-#[non_exhaustive]
 pub struct FollowerIndexes {
     pub id: NodeId,
     pub next_index: Index,

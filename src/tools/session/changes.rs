@@ -101,7 +101,6 @@ impl Changes {
     /// Returns the queue, and the number of changes that the caller must skip at the start of its input. The last
     /// [`WINDOW`] applied changes are not skipped but resent, because the earlier process may have missed the replies.
     /// For example, if the store expects number 101, the caller skips 36 changes, and resends those from 37 to 100.
-    #[doc(hidden)]
     pub fn resume_with_replay(expected: Session) -> (Changes, u64) {
         let applied_count = expected.seq.saturating_sub(FIRST_SEQ);
         let skipped_count = applied_count.saturating_sub(WINDOW as u64);
@@ -113,7 +112,6 @@ impl Changes {
     }
 
     /// Creates a queue for unrelated changes that only share a session, such as those of different users.
-    #[doc(hidden)]
     pub fn independent() -> Changes {
         Changes { are_independent: true, ..Changes::default() }
     }
@@ -134,7 +132,6 @@ impl Changes {
     }
 
     /// Returns whether the cluster has lost a committed change.
-    #[doc(hidden)]
     pub fn has_lost_writes(&self) -> bool {
         self.has_lost_writes
     }

@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use super::no_answer::{NoAnswer, NoAnswerKind};
 use super::probe::ProbeSchedule;
-#[doc(hidden)]
 pub use super::probe::next_attempt_timeout;
 pub use super::probe::{PROBE_TIMEOUT, Probe, Probed};
 use crate::settings::cluster::Cluster;
@@ -108,7 +107,6 @@ impl<C> Endpoint<C> {
     }
 
     /// Returns the reason from the node's last "not ready" reply to the current request. A failed probe clears it.
-    #[doc(hidden)] // Public only for the project's own client.
     pub fn why_not_ready(&self) -> Option<&str> {
         self.not_ready.as_ref().map(|reply| reply.reason.as_str())
     }

@@ -12,8 +12,7 @@
 //! ```
 //!
 //! This file does no I/O. The caller runs each [`Probe`], and a point in time is a `Duration` on the caller's clock.
-//! The `#[doc(hidden)]` items are public only because the project's own client needs them.
-
+//! The `
 use std::time::Duration;
 
 use crate::wire::client::NodeStatus;
@@ -27,7 +26,6 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the timeout for the next attempt to reach a node, if the previous attempt took `latency`.
-#[doc(hidden)]
 pub fn next_attempt_timeout(latency: Duration) -> Duration {
     (2 * latency).clamp(PROBE_TIMEOUT, MAX_ATTEMPT_TIMEOUT)
 }
@@ -47,7 +45,6 @@ pub struct Probe {
 }
 
 impl Probe {
-    #[doc(hidden)]
     pub fn timeout(&self) -> Duration {
         self.timeout
     }

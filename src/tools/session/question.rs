@@ -54,7 +54,6 @@ impl IdempotentRequest {
 
     /// Like [`IdempotentRequest::page`], but a "not ready" error also counts as a complete reply. Use it to report that
     /// error instead of retrying until the node is ready.
-    #[doc(hidden)]
     pub fn page_or_not_ready(request: Request) -> IdempotentRequest {
         IdempotentRequest::new(request, |line| is_end_of_page(line) || line.why_not_ready().is_some())
     }

@@ -221,7 +221,6 @@ impl<C> Route<C> {
 
     /// Detects whether the client was suspended, for example with Ctrl-Z. Call it after each clock reading. Suspended
     /// time does not count towards the timeout, and earlier probe results are discarded as stale.
-    #[doc(hidden)]
     pub fn tick(&mut self, now: Duration) {
         let gap = now.saturating_sub(self.last_tick);
         self.last_tick = now;
@@ -241,7 +240,6 @@ impl<C> Route<C> {
     }
 
     /// Closes the link. From now on, [`Target::Anybody`] selects the node that has applied the most entries.
-    #[doc(hidden)]
     pub fn prefer_freshest(&mut self) {
         self.link = None;
         self.endpoints.prefers_freshest = true;
@@ -365,7 +363,6 @@ impl<C> Route<C> {
     }
 
     /// Records that some bytes of a reply have arrived.
-    #[doc(hidden)]
     pub fn on_data(&mut self, now: Duration) {
         if let Some(link) = &mut self.link {
             self.peak_healthy_probes = self.peak_healthy_probes.max(link.healthy_probes);
@@ -502,7 +499,6 @@ impl<C> Route<C> {
     }
 
     /// Returns whether the endpoint is a leader that has answered "busy", and has not gone silent on a later attempt.
-    #[doc(hidden)]
     pub fn is_busy_leader(&self, endpoint: &Endpoint<C>) -> bool {
         let is_connected = self.address() == Some(&endpoint.address);
         let has_gone_silent = is_connected && !self.is_answering(self.last_tick);

@@ -9,8 +9,6 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use raft_lab::store::limits::MAX_SESSIONS;
-
 use crate::common::client_harness::{
     LEADER_STATUS, MockNode, Reply, SESSION_REPLY, assert_gave_up, assert_success, client_command, reply_line,
     run_client, utf8,
@@ -86,6 +84,9 @@ fn restart_from_backup(cluster: &mut TestCluster, backup: Option<&TempDir>) {
 /// Evicts all existing sessions, by filling the node's session table with new ones. Each `put` opens a session with a
 /// new id, which consists of a committed log index and a unique number.
 fn evict_all_sessions(cluster: &TestCluster) {
+    // As in src/store/limits.rs.
+    const MAX_SESSIONS: usize = 1024;
+
     let (applied_index, mut connection) = (cluster.status(1).unwrap().applied, cluster.connect_or_fail(1));
     let puts: Vec<String> = (1..=MAX_SESSIONS).map(|n| format!("put {applied_index}-{n:016x} 1 \"crowd\"")).collect();
     connection.send(&puts.join("\n")).unwrap();

@@ -7,7 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use raft_lab::event::mark::{Mark, Marker};
+// The library's own tests include this file too, and do not know the library by its name.
+use super::{Mark, Marker};
 
 /// Appends a valid mark to every line that comes from a node, replacing any existing mark. Other lines get no mark.
 /// Each node's lines are numbered separately, and its numbering restarts at each START line, which is the first line

@@ -38,6 +38,8 @@ pub mod web;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+
+use raft_lab::event::mark::{Mark, Marker};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -77,7 +77,7 @@ impl Claim {
     }
 
     /// Returns the cost of checking the claim against one line: 1 per word, or 8 for a `judge:` claim.
-    pub fn cost(&self) -> usize {
+    pub(crate) fn cost(&self) -> usize {
         if self.is_about_violation() { SAFETY_CHECK_COST } else { self.words.len() }
     }
 

@@ -35,7 +35,6 @@ const PHRASES: [(&str, &str); 20] = [
 ];
 
 impl Claim {
-    #[doc(hidden)]
     pub fn to_sentence(&self) -> String {
         let never = if self.never { " never" } else { "" };
         let subject = match &self.subject {

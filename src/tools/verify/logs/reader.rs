@@ -93,7 +93,6 @@ impl LogReader {
     }
 
     /// Creates a reader for [`LogReader::finish_with_text`].
-    #[doc(hidden)]
     pub fn keeping_text() -> LogReader {
         LogReader { keeps_text: true, ..LogReader::default() }
     }
@@ -124,7 +123,6 @@ impl LogReader {
     }
 
     /// Returns the places of the lines so far that look as if a wrong encoding had changed them.
-    #[doc(hidden)]
     pub fn garbled_places(&self) -> BTreeSet<FilePlace> {
         self.maybe_garbled.clone()
     }
@@ -144,7 +142,6 @@ impl LogReader {
 
     /// Like [`LogReader::finish`], but also returns whether a wrong encoding may have changed a line that has no valid
     /// mark.
-    #[doc(hidden)]
     pub fn finish_and_check_encoding(mut self) -> (Logs, bool) {
         let maybe_garbled = std::mem::take(&mut self.maybe_garbled);
         let logs = self.finish();
@@ -158,7 +155,6 @@ impl LogReader {
     }
 
     /// Like [`LogReader::finish`], but also returns the text of the nodes' lines, in order and including damaged lines.
-    #[doc(hidden)]
     pub fn finish_with_text(mut self) -> (Logs, String) {
         // Without `keeps_text`, all texts are empty.
         self.texts.resize(self.lines.len(), Box::default());
