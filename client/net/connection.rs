@@ -23,10 +23,7 @@ use crate::os::thread::start_thread;
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
-/// The start of the error message for a reply in another protocol. [`is_other_service`] recognizes such an error by
-/// this text, because a new variant of the public [`NoAnswerKind`] would break programs that use the library.
-const OTHER_SERVICE: &str = "another service answers";
-/// The start of the message of a [`local_error`], which is recognized in the same way.
+/// The start of the message of a [`local_error`]. The web server recognizes it in a `Failure`, which has only a text.
 const LOCAL_ERROR: &str = "this program has run out of resources";
 /// The error codes for too many open files: `WSAEMFILE`, or `ENFILE` and `EMFILE`. They have no `ErrorKind`.
 const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[10024] } else { &[23, 24] };
@@ -74,11 +71,7 @@ impl Connection {
 
     /// Sends requests. The replies arrive in the same order.
     pub fn send<'a>(&mut self, requests: impl IntoIterator<Item = &'a Request>) -> Result<(), NoAnswer> {
-        self.send_lines(&encode(requests))
-    }
-
-    /// Sends text as it is. Each line must end with a newline.
-    pub fn send_lines(&mut self, lines: &str) -> Result<(), NoAnswer> {
+        let lines = encode(requests);
         let stream = self.lines.stream();
         stream.write_all(lines.as_bytes()).map_err(|error| classify_error(&error))
     }
@@ -104,7 +97,7 @@ impl Connection {
             Ok(Line::End) | Err(LineError::Cut) => Err(NoAnswerKind::Closed.into()),
             Err(LineError::Io(error)) if is_timeout(&error) => Ok(None),
             Err(LineError::Io(error)) => Err(classify_error(&error)),
-            Err(invalid_line) => Err(format!("{OTHER_SERVICE}: {invalid_line}").into()),
+            Err(invalid_line) => Err(other_service(&invalid_line.to_string())),
         }
     }
 
@@ -247,13 +240,18 @@ fn decode(line: &str) -> Result<Answer, NoAnswer> {
         Ok(answer) => Ok(answer),
         // A node's status line starts like `status node=node_1 role=leader`.
         Err(error) if line.contains("node=node_") => Err(format!("cannot parse the node's status: {error}").into()),
-        Err(_) => Err(format!("{OTHER_SERVICE}: {}", shorten(line)).into()),
+        Err(_) => Err(other_service(&shorten(line))),
     }
+}
+
+fn other_service(reply: &str) -> NoAnswer {
+    let error = NoAnswer::from(NoAnswerKind::OtherService);
+    NoAnswer { words: format!("{error}: {reply}"), ..error }
 }
 
 /// Returns true if the reply that caused the error did not come from a node.
 pub fn is_other_service(error: &NoAnswer) -> bool {
-    error.words.contains(OTHER_SERVICE)
+    error.why == NoAnswerKind::OtherService
 }
 
 /// Returns the error for a node that was not asked, because this program could not get a socket, a thread or memory.

@@ -34,6 +34,8 @@ pub enum NoAnswerKind {
     Unconfirmed,
     /// The node rejected a fault injection command, such as a simulated crash.
     Declined,
+    /// The reply did not come from a node, but from a web server for example.
+    OtherService,
     /// Any other error. See the message.
     Other,
 }
@@ -47,6 +49,7 @@ impl NoAnswerKind {
             NoAnswerKind::Silent => "timed out",
             NoAnswerKind::Closed => "closed the connection",
             NoAnswerKind::Unconfirmed => "is the leader, but has not confirmed the request; it may lack a majority",
+            NoAnswerKind::OtherService => "another service answers",
             NoAnswerKind::Crowded | NoAnswerKind::Declined | NoAnswerKind::Ended | NoAnswerKind::Other => "no answer",
         }
     }
