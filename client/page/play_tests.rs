@@ -160,7 +160,7 @@ fn saved_wrong_logs_are_up_to_date() {
         }
         assert!(fs::read_to_string(&path).unwrap() == log, "{file} is out of date: regenerate it with UPDATE_WRONG=1");
 
-        // Older releases print no marks: the line number and checksum at the end of each line. Without marks the
+        // Saved output may have no marks: the line number and checksum at the end of each line. Without marks the
         // checker cannot rule out missing lines, so the violation must be reported as inconclusive.
         let unmarked: String = events.iter().map(released::format_as_old_release).collect();
         let verdicts = check_properties(&parse_logs(&unmarked));

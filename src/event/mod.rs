@@ -94,7 +94,7 @@ pub enum EventKind {
     /// - `, new disk 9f3a01c2d4e5f607`: the disk was just created
     /// - `, snapshot through 4@2`
     /// - `, log through 5@2 sum=1f3c09aa`, or `, empty log` for an existing disk without entries
-    /// - `, disk 9f3a01c2d4e5f607`: an existing disk (older versions omit this part)
+    /// - `, disk 9f3a01c2d4e5f607`: an existing disk (saved output of the first two releases lacks this part)
     Start {
         size: u64,
         settings: StartSettings,

@@ -68,7 +68,7 @@ pub enum Rule {
     /// [`encode_into`](../../src/node/peers/link.rs), [`check_sender`](../../src/raft/extensions/trust.rs)
     ReplyOnlyToSameDisk,
     /// Once a node has sent a hello that names its Readmit, it drops the messages that it had queued before. Otherwise
-    /// a vote that it granted with an empty log would be trusted. Version 0.12.0 lacked this rule.
+    /// a vote that it granted with an empty log would be trusted.
     /// [`add_to_batch`](../../src/node/peers/send_loop.rs)
     NoMessageAfterNewerHello,
 

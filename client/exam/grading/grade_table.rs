@@ -12,8 +12,8 @@ use super::checks::{Check, CheckOutcome, Grade};
 use super::report::{count_graded_checks, escape_file_name};
 use crate::exam::csv;
 
-/// The checks whose columns come last, after `ok` and `findings`. Earlier versions lack these checks. Putting them last
-/// keeps all older columns in their positions, for programs that read the CSV.
+/// The checks whose columns come last, after `ok` and `findings`. A teacher's script may read the columns
+/// by position.
 const TRAILING_CHECK_COLUMNS: [&str; 2] = ["same-log", "step-down"];
 
 /// The cells of a row that do not belong to a check.

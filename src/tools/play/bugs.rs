@@ -111,7 +111,7 @@ mod tests {
         }
     }
 
-    /// Two leaders commit different cluster ids. These claims have held in earlier releases.
+    /// Two leaders commit different cluster ids. A stored story may have these claims.
     #[test]
     fn reply_carries_the_cluster_id_that_its_step_has_committed() {
         assert_claims_hold("lab 3 pre-vote=off bug=2; timer 2; deliver 2->1; timer 3; timer 1; deliver; see 1: ERROR");

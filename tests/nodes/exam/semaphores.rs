@@ -54,7 +54,7 @@ fn exam_removes_only_its_own_semaphores() {
     assert!(is_kept, "the semaphore of the running exam is gone");
     wait_until_removed(&finished_dir);
     wait_until("the killed exam's semaphore is removed", || semaphores(&running_dir)[0].exists(), |exists| !exists);
-    // Names that repeat in each run could be used up, by other exams or by the files that an earlier version left.
+    // Names that repeat in each run could be used up by other exams, or by files that were left behind.
     let names = [semaphores(&running_dir), semaphores(&finished_dir)].concat();
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len(), "{names:?}");
 }

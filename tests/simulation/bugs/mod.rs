@@ -99,7 +99,7 @@ mutants! {
     /// Simulator: an append loses its session, which identifies retries. A retry after a failover then appends twice.
     SessionDropped {}
 
-    /// Simulator: the client reconnects and resends its writes after 3 s without a reply. Commit 6585a24 had this bug.
+    /// Simulator: the client reconnects and resends its writes after 3 s without a reply.
     ResendsAfterSilence {}
 
     /// Simulator: the client does not probe other nodes while it waits for a reply, so it stays with a frozen leader.
@@ -148,7 +148,7 @@ mutants! {
     /// had this bug.
     IgnoresCommittedFile {}
 
-    /// Simulator: a node ignores the checksum in its `committed` file (`damage.rs`). Version 0.7.0 had this bug.
+    /// Simulator: a node ignores the checksum in its `committed` file (`damage.rs`).
     IgnoresCommittedCrc {}
 
     /// An acknowledgement from an earlier term counts in the current term.
@@ -270,10 +270,10 @@ mutants! {
     }
 
     /// Simulator: a message from before a node's readmission arrives after the handshake that announces the
-    /// readmission. Version 0.12.0 had this bug.
+    /// readmission.
     HelloOvertakes {}
 
-    /// A node repeats its vote without checking the candidate's log again. Version 0.12.0 had this bug.
+    /// A node repeats its vote without checking the candidate's log again.
     RepeatedVoteUnchecked {
         fn checks_logs_after_voting(&self) -> bool {
             false

@@ -258,7 +258,7 @@ struct PreviousLine {
 impl PreviousLine {
     /// Returns whether the unverified `line` is taken to come from the same process as this line.
     fn is_continued_by(&self, line: &ParsedLine, marked_process_count: usize) -> bool {
-        // Older releases wrote no marks, so only a START line shows that a new process begins.
+        // Without marks, as with `MARKS=off`, only a START line shows that a new process begins.
         if line.mark.is_none() && line.is_start() {
             return false;
         }

@@ -32,7 +32,7 @@ pub struct ProcessLine {
 /// The available lines of one process, in order.
 pub struct ProcessLines {
     pub node: NodeId,
-    /// Whether the process was identified by its marks. Older releases wrote none.
+    /// Whether the process was identified by its marks. With `MARKS=off`, it has none.
     pub is_marked: bool,
     /// How often the input has the first line from the node's own container. It is 0 if only `lab` has the line, and
     /// can be 2 if the output of both `docker compose up` and `logs` was saved.

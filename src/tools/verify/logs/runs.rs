@@ -9,7 +9,7 @@
 //! 2. `fill_in_runs_by_file`: a process that never shows a connection joins the run of its neighbours in the file.
 //!
 //! Clusters and runs are identified by the index of one of their processes. A *mark* is the checksum at the end of a
-//! line, which proves it intact. Older releases wrote none.
+//! line, which proves it intact. With `MARKS=off`, lines have none.
 
 use std::collections::BTreeSet;
 

@@ -142,7 +142,7 @@ pub fn find_embedded_start(text: &str) -> Option<usize> {
     if is_start_line { Some(offset) } else { None }
 }
 
-/// Returns whether a START line without a mark, as older releases wrote it, begins at `offset`.
+/// Returns whether a START line without a mark begins at `offset`.
 fn is_unmarked_start_at(text: &str, offset: usize) -> bool {
     let (before, candidate) = text.split_at(offset);
     let Some(Event { fact: EventKind::Start { .. }, .. }) = Event::read(candidate) else { return false };
