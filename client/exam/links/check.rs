@@ -133,6 +133,8 @@ mod tests {
             format!("s1 https://a.example/?from=https%3A%2F%2Fb.example&url={}", link.replace('#', "%23")),
             // Wrapped by mail programs.
             wrap(&format!("s1 {link}"), str::len, 76, ""),
+            wrap(&format!("s1 {link}"), str::len, 100, "="),
+            wrap(&format!("s1 {link}"), str::len, 70, "="),
         ] {
             let expected = "reached with 3 moves, the fewest".to_string();
             assert_eq!(names_and_results(&text), [("s1".to_string(), expected)], "{text}");

@@ -19,7 +19,7 @@ use super::name::{abbreviate_name, choose_name, find_address};
 use super::redirect::unwrap_redirects;
 use super::scan::next_link;
 use super::table::{Column, Columns, find_header, is_part_of_row, join_row, mark_empty_cells};
-use super::wrapped::{join_wrapped_redirect, join_wrapped_story};
+use super::wrapped::{join_soft_breaks, join_wrapped_redirect, join_wrapped_story};
 
 pub struct List {
     /// One for each link, and one for each name without a link.
@@ -87,6 +87,8 @@ pub fn parse_list(text: &str) -> List {
 /// the original link.
 fn restore_lines(text: &str) -> Vec<Line> {
     let lines = non_empty_lines(&mark_empty_cells(text));
+
+    let lines = join_lines(lines, join_soft_breaks);
 
     let mut lines = join_lines(lines, join_wrapped_redirect);
     for line in &mut lines {

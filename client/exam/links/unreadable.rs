@@ -11,15 +11,16 @@
 //!
 //! The mail filter Proofpoint replaces each link by a [redirect](super::redirect) in a format of its own.
 
-use super::lines::non_empty_lines;
+use super::lines::{Line, join_lines, non_empty_lines};
 use super::redirect::MAX_NESTED_REDIRECTS;
 use super::scan::first_fragment;
+use super::wrapped::join_soft_breaks;
 use crate::stories::link::{decode_escaped_bytes, decode_escapes};
 
 /// Quoted-printable for the `#` before a story, and for the `=` before the target of a redirect.
 const ENCODED_LINK_SIGNS: [&str; 5] = ["=23story", "=23lab+", "=23%23", "=3Dhttp", "=3Dfile"];
 /// The start of the path in each version of Proofpoint's format.
-const PROOFPOINT_SIGNS: [&str; 4] = ["/v1/url?u", "/v2/url?u", "/v3/__http", "/v3/__file"];
+const PROOFPOINT_SIGNS: [&str; 3] = ["/v1/url?u=", "/v2/url?", "/v3/__"];
 
 const RAW_EMAIL: &str = "this looks like the raw source of an email (quoted-printable); \
                          open the email in a mail program, and copy the name and the link from there";
@@ -33,7 +34,7 @@ pub struct UnreadableLine {
 }
 
 pub fn find_unreadable_lines(text: &str) -> Vec<UnreadableLine> {
-    let lines = non_empty_lines(text);
+    let lines = lines_to_check(text);
 
     let mut unreadable = Vec::new();
     let mut continues_reported_line = false;
@@ -53,6 +54,12 @@ pub fn find_unreadable_lines(text: &str) -> Vec<UnreadableLine> {
         }
     }
     unreadable
+}
+
+/// A story with soft breaks is readable, unless the list has a further `=`. Its names might then be encoded or cut too.
+fn lines_to_check(text: &str) -> Vec<Line> {
+    let joined = join_lines(non_empty_lines(text), join_soft_breaks);
+    if joined.iter().any(|line| line.text.contains('=')) { non_empty_lines(text) } else { joined }
 }
 
 fn is_raw_email(line: &str, next: &str) -> bool {
@@ -128,6 +135,11 @@ mod tests {
         find_unreadable_lines(text).iter().map(|line| (line.number, line.explanation)).collect()
     }
 
+    /// Returns the problems of a text that has the header of an email at its end.
+    fn problems_in_email(text: &str) -> Vec<(usize, &'static str)> {
+        problems(&format!("{text}\nContent-Type: text/plain; charset=utf-8"))
+    }
+
     #[test]
     fn soft_break_is_found_at_any_place_in_a_link() {
         let link = solution_link(BEST_MOVES);
@@ -137,7 +149,7 @@ mod tests {
             for name_length in 1..80 {
                 let line = format!("{} {link}", "ë".repeat(name_length));
                 let text = wrap(&line, |text| text.chars().count(), 75, "=");
-                assert!(matches!(problems(&text)[..], [(_, RAW_EMAIL)]), "{text}");
+                assert!(matches!(problems_in_email(&text)[..], [(_, RAW_EMAIL)]), "{text}");
             }
         }
     }
@@ -145,17 +157,18 @@ mod tests {
     #[test]
     fn soft_break_after_a_valid_shorter_story_is_found() {
         let link = solution_link("timer 1");
-        for rest in ["..timer.2..timer.3", "..timer.2 Thanks", "..timer.2..typo", ".=\n.timer.2", "Bob", ""] {
+        for rest in ["..timer.2 Thanks", "..timer.2..typo", "..timer.2=", "Bob", "1042", ""] {
             assert_eq!(problems(&format!("Zoë {link}=\n{rest}")), [(1, RAW_EMAIL)], "{rest}");
         }
     }
 
     #[test]
-    fn soft_break_in_the_last_move_is_found() {
-        for last_move in ["tim=\ner.3", "t=\nim=\ner.3"] {
-            let link = solution_link(BEST_MOVES).replace("timer.3", last_move);
-            assert_eq!(problems(&format!("Zoë {link}")), [(1, RAW_EMAIL)], "{link}");
-        }
+    fn valid_story_with_soft_breaks_is_readable_unless_more_is_encoded() {
+        let link = solution_link(BEST_MOVES).replace("timer.3", "t=\nim=\ner.3");
+
+        assert_eq!(problems(&format!("Zoë {link}\nBob")), []);
+        assert_eq!(problems(&format!("Zo=EB {link}")), [(1, RAW_EMAIL)]);
+        assert_eq!(problems(&format!("Zoë Mül=\nler {link}")), [(2, RAW_EMAIL)]);
     }
 
     #[test]
@@ -188,7 +201,9 @@ mod tests {
         for link in [
             "https://urldefense.proofpoint.com/v1/url?u=http://a/%23story.lab.3&k=abc",
             "https://urldefense.proofpoint.com/v2/url?u=http-3A__a_-23story.lab.3&d=DwMFaQ&e=",
+            "https://urldefense.proofpoint.com/v2/url?d=DwMFaQ&u=http-3A__a_-23story.lab.3",
             "https://urldefense.com/v3/__http://a/*story.lab.3__;Iw!!ABC$",
+            "https://urldefense.com/v3/__127.0.0.1:8080/*story.lab.3__;Iw!!ABC$",
             "https://urldefense.com/v3/__https://filter.example/?url=http*3A*2F*2Fa*2F*23story.lab.3__;JSUlJSU!!ABC$",
         ] {
             for link in [link, &outlook_redirect(link), &outlook_redirect(&outlook_redirect(link))] {
@@ -211,6 +226,7 @@ mod tests {
             "Zoë group=C1 id=41".to_string(),
             "Zoë https://files.example/?key=MA=".to_string(),
             "Zoë https://files.example/?view=3D".to_string(),
+            "Zoë https://files.example/v1/url?user=3".to_string(),
             "Zoë https://files.example/#key=".to_string(),
             format!("Zoë {}", outlook_redirect(&link)),
         ] {

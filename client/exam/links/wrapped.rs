@@ -6,12 +6,12 @@
 //! ..timer.1                                 A%2F%2F…
 //! ```
 //!
-//! Nothing marks such a line break, so the functions here guess from the shape of the lines.
+//! Usually nothing marks such a line break, so the functions here guess from the shape of the lines.
 
 use super::lines::JoinedLine;
 use super::name::extract_name;
 use super::redirect::redirect_target;
-use super::scan::{is_fragment_char, is_valid_story, next_link};
+use super::scan::{first_fragment, is_fragment_char, is_valid_story, next_link};
 use crate::stories::link::STORY_PREFIX;
 use crate::terminal::width::display_width;
 
@@ -96,6 +96,32 @@ fn contains_new_link_after(previous_line: &str, line: &str) -> bool {
         let text_before = if offset == 0 { previous_line } else { &line[..offset] };
         !text_before.ends_with('_')
     })
+}
+
+/// Joins `lines[0]` with the following lines if it ends with a story whose line breaks are marked with `=`, and the
+/// whole story is valid.
+pub fn join_soft_breaks(lines: &[&str]) -> JoinedLine {
+    let unchanged = JoinedLine { text: lines[0].to_string(), line_count: 1 };
+    let Some(first_part) = lines[0].strip_suffix('=') else { return unchanged };
+    let ends_in_fragment = first_fragment(first_part).is_some_and(|(_, rest)| rest.is_empty());
+    if !ends_in_fragment {
+        return unchanged;
+    }
+
+    let mut text = first_part.to_string();
+    for (index, line) in lines.iter().enumerate().skip(1) {
+        let part = line.strip_suffix('=').unwrap_or(line);
+        if !part.chars().all(is_fragment_char) {
+            break;
+        }
+
+        text.push_str(part);
+        if !line.ends_with('=') {
+            let joined = JoinedLine { text, line_count: index + 1 };
+            return if ends_with_valid_story(&joined.text) { joined } else { unchanged };
+        }
+    }
+    unchanged
 }
 
 /// Joins `lines[0]` with the following lines if it ends with a wrapped story. The end of such a link is found only by

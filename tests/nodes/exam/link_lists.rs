@@ -44,7 +44,7 @@ fn each_link_without_a_name_gets_a_warning() {
 #[test]
 fn list_with_unreadable_links_gets_no_table() {
     let list = "Ada http://a/#story.lab.3\r\n\
-                Zoë http://a/#story.lab.3..timer.1=\r\n\
+                Zo=C3=AB http://a/#story.lab.3..timer.1=\r\n\
                 ..timer.2=\r\n\
                 ..timer.3\r\n\
                 Žák https://urldefense.com/v3/__http://a/*story.lab.3__;Iw!!ABC$\r\n";
