@@ -133,12 +133,19 @@ fn address_of_another_healthy_cluster_is_named() {
 
 /// Each further request would cost a round trip, and could meet the node in another state.
 #[test]
-fn cluster_ids_come_from_the_statuses() {
-    let node_1 = mock_node(&[&format!("{LEADER_STATUS} cluster=00000000000000a1")], "");
-    let node_2 = mock_node(&[&format!("{FOLLOWER_STATUS} cluster=00000000000000a2")], "");
+fn cluster_id_busy_state_and_sync_time_come_from_the_status() {
+    let slow_leader = LEADER_STATUS.replace("syncing=0.0", "syncing=2.5");
+    let node_1 = mock_node(&[&format!("{slow_leader} cluster=00000000000000a1")], "");
+    let node_2 = mock_node(&[&format!("{FOLLOWER_STATUS} busy=yes cluster=00000000000000a2")], "");
 
     let notes = notes(&[&node_1.address, &node_2.address]).concat();
 
-    assert!(notes.contains("the cluster ID is 00000000000000a1 on node_1, 00000000000000a2 on node_2"), "{notes}");
+    for expected in [
+        "node_1: slow disk: a sync started 2.5 s ago",
+        "node_2: busy: the node's standard output is read too slowly",
+        "the cluster ID is 00000000000000a1 on node_1, 00000000000000a2 on node_2",
+    ] {
+        assert!(notes.contains(expected), "{notes}");
+    }
     assert_eq!(node_1.requests(), ["status", "faults"]);
 }
