@@ -121,7 +121,7 @@ mod tests {
         let (tape, node, stopped_at) = (Tape::new(), NodeId(2), UNIX_EPOCH + Duration::from_secs(1));
         let stop = FeedItem::Disconnected { node, error: "closed".into(), lost_at: stopped_at };
         append_batch(&[stop, FeedItem::Line(node, "START".into()), FeedItem::Connected(node)], &tape);
-        let lines = tape.page_lines_from(0).lines;
+        let lines = tape.lines_from(0).lines;
         assert_eq!([lines[0].text(), lines[1].text()], ["00:00:01.000 web node_2 is lost: closed", "START"]);
         assert!(lines.len() == 3 && lines[2].text().ends_with("node_2 is heard"));
     }

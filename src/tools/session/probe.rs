@@ -12,7 +12,7 @@
 //! ```
 //!
 //! This file does no I/O. The caller runs each [`Probe`], and a point in time is a `Duration` on the caller's clock.
-//! The `
+
 use std::time::Duration;
 
 use crate::wire::client::NodeStatus;

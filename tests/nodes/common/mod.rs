@@ -38,14 +38,14 @@ pub mod web;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
-
-use raft_lab::event::mark::{Mark, Marker};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+// For `marks`.
+use raft_lab::event::mark::{Mark, Marker};
 use raft_lab::text::unpoisoned;
 
 pub use connection::{Connection, while_sending_slowly};

@@ -106,10 +106,10 @@ mutants! {
     NoProbesWhileWaiting {}
 
     /// Simulator: `client append - --resume` treats input lines that it resends as new lines
-    /// (`long_lived/outcomes.rs`). Commit ff83e3a had this bug.
+    /// (`long_lived/outcomes.rs`).
     ResumedCountsAsNew {}
 
-    /// Simulator: the client's timeout keeps running while its process is suspended. Commit ff83e3a had this bug.
+    /// Simulator: the client's timeout keeps running while its process is suspended.
     SuspendedTimeCounts {}
 
     /// Raft state: a candidate's new election keeps the votes of the previous one (raft-rs #83).
@@ -144,8 +144,7 @@ mutants! {
         }
     }
 
-    /// Simulator: a node ignores its `committed` file if the log lacks the saved entry (`damage.rs`). Commit ff83e3a
-    /// had this bug.
+    /// Simulator: a node ignores its `committed` file if the log lacks the saved entry (`damage.rs`).
     IgnoresCommittedFile {}
 
     /// Simulator: a node ignores the checksum in its `committed` file (`damage.rs`).
