@@ -42,7 +42,7 @@ fn node_buttons_work_and_walkthrough_explains_election() {
     click(&browser, &format!("node_{old_leader}: leader"));
     assert_readable_contrast(&browser);
     browser.press_keys(ESCAPE);
-    browser.run_script(&admin_request_script("fault", &format!("{{node: '{old_leader}', fault: 'crash'}}")));
+    browser.run_script(&post_script("admin/fault", &format!("{{node: '{old_leader}', fault: 'crash'}}")));
     browser.wait_until(&caption_contains(&format!("The leader, node_{old_leader}, stopped. There is no leader.")));
     browser.wait_until(&caption_contains("was elected leader"));
     browser.wait_until("Page.fold.leader(Page.run.state()).commit > 1");

@@ -125,10 +125,10 @@ fn submit_string(browser: &Browser, text: &str) {
     browser.press_keys(&format!("{text}{ENTER}"));
 }
 
-/// Returns a JavaScript expression that sends `POST /admin/<action>`, as the page's buttons do.
-fn admin_request_script(action: &str, body: &str) -> String {
+/// Returns a JavaScript expression that sends a POST request, as the page's buttons do.
+fn post_script(path: &str, body: &str) -> String {
     let options = "method: 'POST', headers: {'Content-Type': 'application/json'}";
-    format!("fetch('admin/{action}', {{{options}, body: JSON.stringify({body})}})")
+    format!("fetch('{path}', {{{options}, body: JSON.stringify({body})}})")
 }
 
 /// Returns a JavaScript condition: the caption contains `text`.
@@ -215,9 +215,9 @@ fn page_shows_uncommitted_entry_and_earlier_state_and_partition() {
     // Pause both followers for less than an election timeout, so that the leader cannot commit new entries.
     let pauses: Vec<String> = (1..=3)
         .filter(|node| *node != old_leader)
-        .map(|node| admin_request_script("fault", &format!("{{node: '{node}', fault: 'pause 3s'}}")))
+        .map(|node| post_script("admin/fault", &format!("{{node: '{node}', fault: 'pause 3s'}}")))
         .collect();
-    let append = admin_request_script("append", "{text: 'waits for two'}");
+    let append = post_script("page/append", "{text: 'waits for two'}");
     browser.run_script(&format!("Promise.all([{}]).then(() => {append})", pauses.join(",")));
     browser.wait_until("Page.run.tape.lines.some(l => l.kind === 'append' && l.words.includes('waits for two'))");
     browser.run_script(
@@ -378,7 +378,7 @@ fn pending_appends_and_open_tabs_do_not_block_requests() {
     let leader = displayed_leader(&browser);
     (1..=3).filter(|node| *node != leader).for_each(|node| cluster.kill(node));
     (0..7).for_each(|number| submit_string(&browser, &format!("waits {number}")));
-    browser.run_script(&format!("{}.then(() => {{ Page.answered = true }})", admin_request_script("heal", "{}")));
+    browser.run_script(&format!("{}.then(() => {{ Page.answered = true }})", post_script("admin/heal", "{}")));
     browser.wait_until("Page.answered");
     (1..=3).filter(|node| *node != leader).for_each(|node| cluster.start_node(node));
     browser.wait_until("Page.run.tape.head.sends.filter(send => send.state === 'ok').length === 7");

@@ -146,7 +146,7 @@ fn partition_shows_a_heal_only_if_a_link_was_cut() {
     browser.wait_until(&format!("{is_heal_inside_row}(Page.run.tape)"));
 
     for (parts, cut_count, heal_count) in [("1", 3, "0"), ("2", 6, "3")] {
-        browser.run_script(&admin_request_script("partition", &format!("{{parts: '{parts}'}}")));
+        browser.run_script(&post_script("admin/partition", &format!("{{parts: '{parts}'}}")));
         browser.wait_until(&format!("{} === {cut_count}", rows_of("cut")));
         assert_eq!(browser.eval(&rows_of("heal")), heal_count);
     }
