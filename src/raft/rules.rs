@@ -38,16 +38,15 @@ pub fn majority_reached<T: Ord + Copy>(mut values: Vec<T>) -> T {
 /// ```
 /// use raft_lab::raft::rules::Rules;
 /// use raft_lab::trust::TrustRules;
-/// use raft_lab::types::NodeId;
 ///
 /// #[derive(Debug)]
-/// struct VoteTwice;
+/// struct Unanimous;
 ///
-/// impl TrustRules for VoteTwice {}
+/// impl TrustRules for Unanimous {}
 ///
-/// impl Rules for VoteTwice {
-///     fn may_vote(&self, _voted_for: Option<NodeId>, _candidate: NodeId) -> bool {
-///         true
+/// impl Rules for Unanimous {
+///     fn wins(&self, votes: usize, cluster_size: usize) -> bool {
+///         votes == cluster_size
 ///     }
 /// }
 /// ```
