@@ -5,21 +5,25 @@ use raft_lab::types::WriteKind;
 
 use crate::commands::append::write_changes;
 use crate::net::writer::Writer;
-use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::options::{Action, Arguments, Command, Options, looks_like_option, reject_option_like_words};
+use crate::terminal::output::Failure;
+use crate::terminal::shell::quote_word;
+
+const STDIN_HINT: &str = "Only `append --key KEY -` reads standard input";
 
 pub const COMMAND: Command = Command {
-    usage: "put [OPTIONS] KEY [VALUE…]",
+    usage: "put [OPTIONS] KEY VALUE…",
     summary: "Replace the list stored under a key",
-    help: "Replace the list stored under KEY with the given values, or with an empty list.
-When the leader has committed the entry, the client prints:
+    help: "Replace the list stored under KEY with the given values. When the leader has
+committed the entry, the client prints:
   ok 4@1 put \"a\" \"cat\" \"dog\"
 
 Options:
   --node N   Send to node N only. Fails unless N is the leader
 
-Example:
-  client put a cat dog
+Examples:
+  client put a cat dog   Store two values
+  client put a --        Store an empty list
 
 Retries never apply a write twice. After a timeout, the error says whether the
 write may still be committed. The key \"log\" is append-only.
@@ -27,30 +31,42 @@ write may still be committed. The key \"log\" is append-only.
 Limits: 256 bytes for KEY, 1024 values, and 65536 bytes in total.
 
 To use a KEY or a VALUE that looks like an option, type -- first:
-  client put -- flags --verbose
+  client put -- flags -v   Store the value -v
+  client put -- -k         Store an empty list under the key -k
 ",
     flags: &[("--node", Some("N"))],
     action: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
+    reject_option_like_words(&COMMAND, arguments)?;
     let Some((key, values)) = arguments.positional.split_first() else {
-        return Err(Failure::Usage("put expects KEY VALUE…, or KEY alone for an empty list".to_string()));
+        return Err(Failure::Usage("put expects KEY VALUE…, or KEY -- for an empty list".to_string()));
     };
 
-    // The user may expect the value `-` to mean standard input, unless it comes after the separator `--`. The first
-    // argument is the key.
+    // The values may be missing because a shell variable is unset, or because the user has piped them in.
+    if values.is_empty() && !asks_for_empty_list(arguments, key) {
+        let key = quote_word(key);
+        return Err(Failure::Usage(format!(
+            "put: no value is given. To store an empty list, write `put {key} --`. {STDIN_HINT}"
+        )));
+    }
+
+    // The first argument is the key.
     if arguments.before_separator().skip(1).any(|value| value == "-") {
-        print_stderr("client: put stores \"-\" as a value; only `append --key KEY -` reads standard input\n");
+        return Err(Failure::Usage(format!("put: to store the value \"-\", type -- before it. {STDIN_HINT}")));
     }
 
     let change = Change::write(WriteKind::Put, key, values.iter().map(String::as_str));
     let writer = Writer::from_arguments(options, arguments)?;
-    write_changes(writer, vec![change])?;
+    write_changes(writer, vec![change])
+}
 
-    // The user may have piped the values into the command.
-    if values.is_empty() {
-        print_stderr("client: the list is now empty; only `append --key KEY -` reads standard input\n");
+/// Returns whether a command without values is `put KEY --`. A key such as `-v` must follow the separator instead.
+fn asks_for_empty_list(arguments: &Arguments, key: &str) -> bool {
+    match arguments.separator_index {
+        Some(0) => looks_like_option(key),
+        Some(_) => true,
+        None => false,
     }
-    Ok(())
 }

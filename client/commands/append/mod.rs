@@ -20,7 +20,7 @@ use raft_lab::stdio;
 use raft_lab::types::WriteKind;
 
 use crate::net::writer::{ResumeToken, Writer};
-use crate::terminal::options::{Action, Arguments, Command, Options};
+use crate::terminal::options::{Action, Arguments, Command, Options, reject_option_like_words};
 use crate::terminal::output::{Failure, ProgressLine, print_stderr};
 use input::{InputChange, LineFormat, build_append_change, spawn_input_reader};
 pub use pipeline::report_early_end;
@@ -58,14 +58,17 @@ Examples:
 Retries never append a string twice. After a timeout, the error says which
 strings may still be committed. TEXT is UTF-8, up to 65536 bytes.
 
-To append a string that looks like an option, type -- first:
-  client append -- --verbose
+To append a string that looks like an option, type -- first. If KEY is the name
+of an option, use the form with =:
+  client append -- -v
+  client append --key=--node mouse
 ",
     flags: &[("--key", Some("KEY")), ("--node", Some("N")), ("--quoted", None), ("--resume", Some("SESSION"))],
     action: Action::WithCluster(run),
 };
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
+    reject_option_like_words(&COMMAND, arguments)?;
     let writer = Writer::from_arguments(options, arguments)?;
     if arguments.positional.is_empty() {
         return Err(Failure::Usage("append expects TEXT…, or - to read standard input".to_string()));

@@ -7,10 +7,13 @@
 //! Here the command is `append`, and the flag `--timeout` has the value `5`. The positional arguments are `hello` and
 //! `--world`, because no word after the separator `--` is a flag. Flags may come before or after the command.
 
-use raft_lab::settings::flags;
+use std::iter::Peekable;
+
+use raft_lab::settings::flags::{self, Flag};
 
 use super::arguments::Arguments;
 use super::command::{Command, accepted_flags};
+use super::slips::reject_continued_list;
 use super::suggestions::{unknown_command_message, unknown_flag_message};
 use crate::terminal::output::Failure;
 
@@ -64,7 +67,7 @@ impl<'a> CommandLine<'a> {
         &mut self,
         commands: &[&Command],
         word: &str,
-        remaining_words: &mut impl Iterator<Item = String>,
+        remaining_words: &mut Peekable<impl Iterator<Item = String>>,
     ) -> Result<(), Failure> {
         let known_flags = match self.command {
             Some(command) => accepted_flags(&[command]),
@@ -74,17 +77,29 @@ impl<'a> CommandLine<'a> {
         };
 
         // `flags::read` calls these closures only if it needs them.
-        let take_value = || remaining_words.next();
+        let take_value = || remaining_words.next_if(|next_word| can_be_value(next_word, &known_flags));
         let describe_unknown = |_: &str| unknown_flag_message(self.command, word);
-        let parsed = flags::read(known_flags.into_iter(), word, take_value, describe_unknown);
+        let parsed = flags::read(known_flags.iter().copied(), word, take_value, describe_unknown);
         let (flag, value) = parsed.map_err(Failure::Usage)?;
 
         if self.arguments.has(flag) {
             return Err(Failure::Usage(format!("{flag} is given twice")));
         }
+        if flag == "--cluster"
+            && let Some(next_word) = remaining_words.peek()
+        {
+            reject_continued_list(&value, next_word)?;
+        }
+
         self.arguments.flags.insert(flag, value);
         Ok(())
     }
+}
+
+/// Returns false for `--` and for a flag. In `append --key $UNSET --node 1 x`, the key is missing, and is not `--node`.
+fn can_be_value(word: &str, known_flags: &[Flag]) -> bool {
+    let (name, _value) = word.split_once('=').unwrap_or((word, ""));
+    word != "--" && known_flags.iter().all(|(flag, _)| *flag != name)
 }
 
 /// Looks up the command whose name is `word`. `next_word` is needed only for the error message.

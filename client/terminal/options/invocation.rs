@@ -18,8 +18,9 @@ use super::arguments::Arguments;
 use super::command::{Action, Command, Handler, accepted_flags};
 use super::command_line::CommandLine;
 use super::global::{Audience, DEFAULT_TIMEOUT, Options};
-use super::suggestions::{unknown_flag_message, wrong_dash_warning};
-use crate::terminal::output::{Failure, print_stderr};
+use super::slips::reject_wrong_dashes;
+use super::suggestions::unknown_flag_message;
+use crate::terminal::output::Failure;
 
 /// The result of parsing the command line: either print a help page or run a command.
 pub enum Invocation<'a> {
@@ -86,11 +87,7 @@ fn build_invocation(
     let Some(command) = command_line.command else { return Err(Failure::Usage("missing command".to_string())) };
     let arguments = command_line.arguments;
     reject_unknown_flags(command, &arguments)?;
-    for word in arguments.before_separator() {
-        if let Some(warning) = wrong_dash_warning(command, word) {
-            print_stderr(warning);
-        }
-    }
+    reject_wrong_dashes(command, &arguments)?;
 
     // The action says which function runs the command, and whether it needs a cluster. That can depend on the
     // arguments: `client web` needs a cluster, but `client web --replay` does not.

@@ -74,26 +74,31 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, word: &str) -> Str
         return format!("unknown option {flag:?} before the command; {suggestion}");
     };
 
-    let suggestion = suggest_flag(flag, accepted_flags(&[command]));
-    let mut message = format!("unknown option {flag:?} for {}; {suggestion}", command.name());
+    // Compare the name alone, whatever dashes the user has typed.
+    let with_hyphens = option_name(word).map(|name| format!("--{name}"));
+    let suggestion = suggest_flag(with_hyphens.as_deref().unwrap_or(flag), accepted_flags(&[command]));
+    let message = format!("unknown option {flag:?} for {}; {suggestion}", command.name());
 
     // If the usage line is like `append TEXT…`, the user may have meant a text such as `--- start ---`.
     let takes_text = command.usage.contains("TEXT") || command.usage.contains("KEY");
-    let looks_like_flag = word.chars().nth(2).is_some_and(char::is_alphabetic);
-    if takes_text && !looks_like_flag {
-        message += &format!(". To pass the text {word:?}, write `-- {}`", quote_word(word));
+    // A word such as `--keys` is almost certainly meant as an option.
+    let has_flag_syntax = word.strip_prefix("--").is_some_and(|name| name.starts_with(char::is_alphabetic));
+    if !takes_text || has_flag_syntax {
+        return message;
     }
-    message
+
+    let full_stop = if message.ends_with('?') { "" } else { "." };
+    format!("{message}{full_stop} To pass the text {word:?}, write `-- {}`", quote_word(word))
 }
 
-/// Returns a warning if the positional argument `word` is a flag of `command` with the wrong dash, such as `-key`. It
-/// is not an error, because a script may append just that string.
-pub(super) fn wrong_dash_warning(command: &Command, word: &str) -> Option<String> {
+/// Returns the name in a word such as `-key` or `-key=pets`. Returns `None` for a number such as `-5`, and for a name
+/// with spaces, as in `- item`.
+pub(super) fn option_name(word: &str) -> Option<&str> {
     let without_dashes = word.strip_prefix(DASHES)?.trim_start_matches(DASHES);
     let name = without_dashes.split('=').next()?;
 
-    let (flag, _) = accepted_flags(&[command]).into_iter().find(|(flag, _)| flag.strip_prefix("--") == Some(name))?;
-    Some(format!("warning: {word:?} is taken as an argument, not as an option; did you mean {flag}?\n"))
+    let starts_with_letter = name.starts_with(|c: char| c.is_ascii_alphabetic());
+    if starts_with_letter && !name.contains(char::is_whitespace) { Some(name) } else { None }
 }
 
 /// Suggests which of `known_flags` to use instead of `unknown_flag`. A [`Flag`] is a pair of a name and the placeholder

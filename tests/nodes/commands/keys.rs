@@ -45,33 +45,6 @@ fn put_retries_with_same_session_and_sequence_number() {
 }
 
 #[test]
-fn put_warns_that_dash_is_not_standard_input() {
-    let node = mock_leader_with(|_| reply_line("ok 4@1"));
-    for (arguments, stored, warning_count) in [
-        (&["put", "a", "-"][..], r#""a" "-""#, 1),
-        (&["put", "a", "--", "-"], r#""a" "-""#, 0),
-        (&["put", "-", "ü"], r#""-" "ü""#, 0),
-    ] {
-        let output = run_client(&[&node.address], arguments);
-        assert_success(&output, &format!("ok 4@1 put {stored}\n"));
-        assert_eq!(utf8(&output.stderr).matches("standard input").count(), warning_count, "{output:?}");
-    }
-}
-
-#[test]
-fn put_without_values_says_that_it_has_emptied_the_list() {
-    let notice = "the list is now empty; only `append --key KEY -` reads standard input";
-
-    let node = mock_leader_with(|_| reply_line("ok 4@1"));
-    let output = run_client(&[&node.address], &["put", "ü"]);
-    assert_success(&output, "ok 4@1 put \"ü\"\n");
-    assert!(utf8(&output.stderr).contains(notice), "{output:?}");
-
-    let refused = run_client(&[&node.address], &["put", "log"]);
-    assert!(!refused.status.success() && !utf8(&refused.stderr).contains(notice), "{refused:?}");
-}
-
-#[test]
 fn append_with_key_batches_arguments_but_not_stdin_lines() {
     let node = mock_leader_with(|_| reply_line("ok 5@1"));
     let expected = "ok 5@1 append-to \"a\" \"mouse\" \"rat\"\n";

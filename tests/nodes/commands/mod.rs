@@ -23,6 +23,7 @@ mod quoted;
 mod resume;
 mod scenario;
 mod setup_mistakes;
+mod slips;
 mod slow_link;
 #[cfg(unix)] // pseudo-terminals
 mod terminal;

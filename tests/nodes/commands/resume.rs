@@ -210,7 +210,7 @@ fn each_sent_line_is_accounted_for_at_limit_of_list() {
         assert_eq!(is_refused != stored.contains(&line.as_str()), number <= last_sent, "line {number}: {stderr}");
     }
 
-    assert!(client(&["put", "a"]).status.success());
+    assert!(client(&["put", "a", "--"]).status.success());
     let resumed = run_resume(&cluster, word_after("--resume "), &flags, &input);
     let stderr = utf8(&resumed.stderr);
     assert!(stderr.contains("line 3 was refused") && stderr.contains("--resume cannot pass"), "{stderr}");

@@ -143,7 +143,7 @@ fn client_appends_and_reads() {
         (&["log"], 0, &["#@# \"SET 5\"", "#@# \"b\"", "#@# \"from\"", "#@# \"input\""]),
         (&["log", "--from", "3", "--node", &leader], 0, &["3@# \"b\"", "#@# \"from\"", "#@# \"input\""]),
         (&["get", "none"], 1, &[]),
-        (&["put", "--node", &follower, "a"], 1, &[]),
+        (&["put", "--node", &follower, "a", "--"], 1, &[]),
         (&["append"], 2, &[]),
         (&["such"], 2, &[]),
     ] {
