@@ -142,7 +142,9 @@ fn recovers_from_any_torn_write_during_rotate() {
             if i % 97 == 0 || variant == new_wal {
                 let notes = assert_opens(&crashed_files, &history, base, &crash_point);
                 let is_reported = notes.iter().any(|note| note.contains("wal.3: removed an incomplete file"));
-                assert_eq!((is_reported, notes.len()), (variant != new_wal, discard.len()), "{crash_point}: {notes:?}");
+                assert_eq!(is_reported, variant != new_wal, "{crash_point}: {notes:?}");
+                let is_saved = is_reported && variant.iter().any(|byte| *byte != 0);
+                assert_eq!(notes.len(), discard.len() + usize::from(is_saved), "{crash_point}: {notes:?}");
             }
         }
     }

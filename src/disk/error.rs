@@ -8,8 +8,9 @@ use super::log_text::{Corruption, wal_name};
 
 /// An error in accessing the data directory. Displays as one line with the path, the problem and the advice.
 ///
-/// The node must exit after such an error, except in three cases that endanger no data: a snapshot does not fit on the
-/// disk, the optional file `committed` cannot be written, or a check of the files returns `CheckError::Inconclusive`.
+/// The node must exit after such an error, except in three cases that leave its log intact: a snapshot or `removed.N` does
+/// not fit on the disk, the optional file `committed` cannot be written, or a check of the files returns
+/// `CheckError::Inconclusive`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
     pub path: PathBuf,

@@ -13,8 +13,9 @@
 //! Batch 8 is written only after batch 7 is synced. Suppose that a line of batch 7 is damaged:
 //!
 //! - If a valid record of batch 8 or later follows, batch 7 had been synced. The file is corrupt, and the scan fails.
-//! - Otherwise this is a *torn write*: a crash has interrupted batch 7 before its sync, so the node has sent no message
-//!   that depends on it. The scan succeeds, with the state after batch 6.
+//! - Otherwise it counts as a *torn write*: a crash has interrupted batch 7 before its sync, so the node has sent no
+//!   message that depends on it. The scan succeeds, with the state after batch 6. Corruption after the sync looks the
+//!   same, so `removed.rs` saves the batch.
 
 use super::log_line::{RecordPosition, check_line, find_later_record};
 use super::log_text::{

@@ -329,10 +329,13 @@ fn torn_tail_on_disk_is_truncated_reported_and_overwritten() {
         fs::write(dir.wal(), &log[..len]).unwrap();
         let mut opened = dir.open().unwrap();
         let complete_batches = ends.iter().filter(|end| **end <= len).count();
-        let is_torn = len > complete_batches.checked_sub(1).map_or(0, |last| ends[last]);
-        assert_eq!(opened.notes.len(), usize::from(is_torn), "{len} bytes");
-        for note in &opened.notes {
+        let valid_len = complete_batches.checked_sub(1).map_or(0, |last| ends[last]);
+        if len > valid_len {
+            let [note, _saved] = &opened.notes[..] else { panic!("{len} bytes: {:?}", opened.notes) };
             assert!(note.contains("wal.1: batch") && note.contains("removed the last"), "{note}");
+            assert_eq!(fs::read(dir.0.join("removed.1")).unwrap(), log[valid_len..len]);
+        } else {
+            assert_eq!(opened.notes, [""; 0], "{len} bytes");
         }
         assert_eq!(opened.disk == OWNER.disk, complete_batches > 0, "a disk that was never synced is new");
         // Batch numbering continues, and the torn write does not reappear.

@@ -28,6 +28,14 @@ impl Image {
         }
     }
 
+    /// Returns whether any file contains `text`.
+    pub fn has_text(&self, text: &str) -> bool {
+        match self {
+            Image::File(bytes) => String::from_utf8_lossy(bytes).contains(text),
+            Image::Directory(children) => children.values().any(|child| child.has_text(text)),
+        }
+    }
+
     /// Creates real files and directories.
     pub fn write(&self, path: &Path) {
         match self {

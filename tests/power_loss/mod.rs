@@ -29,8 +29,8 @@ use self::disk::Disk;
 use self::image::Image;
 use self::node::{Node, sample_entry};
 use super::files_tests::identity;
-use super::tests::{CLUSTER_SIZE, NODE, vote};
-use super::{DiskError, LogEnd, Wal, committed, open};
+use super::tests::{CLUSTER_SIZE, NODE, OWNER, vote};
+use super::{DiskError, LogEnd, Wal, committed, log_text, open};
 use crate::types::{EntryId, Record};
 
 /// Starts a node, and performs a series of disk operations. Stops at the first error.
@@ -85,6 +85,25 @@ fn restored_backup_is_durable_after_startup() {
             crash.check_recovery();
         }
     }
+}
+
+/// A corrupt last batch may be the only copy of an entry, so it must be in some file at every moment.
+#[test]
+fn corrupt_last_batch_is_saved_before_it_is_removed() {
+    let corrupt_batch = "00000000 2.1/1 entry 1@1 append \"größer\"\n";
+    let mut log = String::new();
+    log_text::encode_header(&OWNER, &mut log);
+    log += corrupt_batch;
+    let files = Image::Directory([("wal.1".to_owned(), Image::File(log.into()))].into());
+    let start = Crash::with_files(&files);
+
+    let mut node = Node::after_crash(&start);
+    start_and_append(&mut node).unwrap();
+    for crash in &node.crashes {
+        assert!(crash.image.has_text(corrupt_batch), "{crash:#?}");
+    }
+
+    assert_survives_power_loss(&start, start_and_append);
 }
 
 /// Checks every power loss during `workload`, during a restart that repairs files, and after a failed sync.

@@ -154,10 +154,12 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     cluster.flush_log_lines();
     assert_eq!(
         cluster.count_events(1, |event| matches!(event.fact, EventKind::Disk { .. })),
-        1,
+        2,
         "{}",
         cluster.recent_output()
     );
+    cluster.wait_for_log_lines(1, "removed.1: saved the 30 bytes that were removed from wal.1", 1);
+    assert_eq!(read(&cluster.data_dir(1).join("removed.1")), b"deadbeef 99.1/2 entry 11@1 app");
     cluster.assert_no_violations();
 }
 
