@@ -230,12 +230,24 @@ fn resolve_id(values: &RawValues, cluster_size: u64) -> Result<NodeId, String> {
     id.ok_or_else(|| format!("--id (or NODE_ID) is required: {expected}, for example `node 1`"))
 }
 
-/// Returns the address for listening on all interfaces, at the node's own port: `0.0.0.0:7001`, or `[::]:7001` if the
-/// node's address in the cluster is IPv6.
+/// Returns the node's own address in the cluster, so that no other interface of the machine is open. A host name such
+/// as `node_1` does not say which interface is meant, and its address can change, so it gets all of them.
 fn default_listen_address(cluster: &Cluster, id: NodeId) -> String {
-    let is_ipv6 = cluster.address(id).is_some_and(|address| address.starts_with('['));
-    let wildcard = if is_ipv6 { "[::]" } else { "0.0.0.0" };
-    format!("{wildcard}:{}", cluster.port(id))
+    let address = cluster.address(id).unwrap_or_default();
+    let (host, _) = address.rsplit_once(':').unwrap_or_default();
+    let port = cluster.port(id);
+
+    // This includes short forms such as `127.1`.
+    let is_ipv4 = host.chars().all(|c| c.is_ascii_digit() || c == '.');
+    let is_ipv6 = host.starts_with('[');
+
+    if is_ipv4 || is_ipv6 {
+        address.to_string()
+    } else if host.eq_ignore_ascii_case("localhost") {
+        format!("127.0.0.1:{port}")
+    } else {
+        format!("0.0.0.0:{port}")
+    }
 }
 
 /// Returns the heartbeat interval, which must be less than half of the minimum election timeout.

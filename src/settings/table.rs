@@ -44,8 +44,9 @@ pub(super) const SETTINGS: [Setting; 12] = [
         flag: "--listen",
         variable: "LISTEN",
         placeholder: "HOST:PORT",
-        default: "0.0.0.0:<port from --peers>",
-        help: "Listen address for other nodes and for clients",
+        default: "from --peers",
+        help: "Listen address for other nodes and for clients. By default, the node's own\n      \
+               IP address, 127.0.0.1 for localhost, and 0.0.0.0 for any other name",
     },
     Setting {
         flag: "--data-dir",

@@ -54,13 +54,30 @@ fn flags_override_variables_and_empty_variables_are_unset() {
 #[test]
 fn peers_set_the_addresses_and_the_listen_port() {
     let settings = parse_settings(&["1", "--peers", "1=127.0.0.1:7001,2=127.0.0.1:7002"], &[]);
-    assert_eq!((settings.cluster.size(), settings.listen.as_str()), (2, "0.0.0.0:7001"));
+    assert_eq!((settings.cluster.size(), settings.listen.as_str()), (2, "127.0.0.1:7001"));
     let settings = parse_settings(&["1", "--election-timeout-ms=150-300", "--heartbeat-interval-ms=50"], &[]);
     assert_eq!(settings.summary().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms");
     assert_eq!(
         parse_settings(&["1", "--snapshot-log-bytes=256"], &[("SNAPSHOT_LOG_BYTES", "1")]).snapshot_log_bytes,
         256
     );
+}
+
+#[test]
+fn node_listens_on_all_interfaces_only_for_a_host_name() {
+    for (own_address, expected) in [
+        ("10.0.0.2:7002", "10.0.0.2:7002"),
+        ("127.1:7002", "127.1:7002"),
+        ("[::1]:7002", "[::1]:7002"),
+        ("localhost:7002", "127.0.0.1:7002"),
+        ("LocalHost:7002", "127.0.0.1:7002"),
+        ("node_2:7002", "0.0.0.0:7002"),
+        ("2.example.org:7002", "0.0.0.0:7002"),
+    ] {
+        let peers = format!("1=10.0.0.1:7001,2={own_address}");
+        assert_eq!(parse_settings(&["2", "--peers", &peers], &[]).listen, expected);
+        assert_eq!(parse_settings(&["2", "--peers", &peers, "--listen", "0.0.0.0:1"], &[]).listen, "0.0.0.0:1");
+    }
 }
 
 /// Invalid values of single settings are tested in tests/nodes/node/settings.rs.

@@ -77,7 +77,7 @@ fn node_prints_version_and_default_settings() {
     assert_eq!(expect_exit(0, client_command(&["node", "--version"]), ""), NODE_VERSION_OUTPUT);
     assert_eq!(expect_exit(0, node_command(&["--version"]), ""), NODE_VERSION_OUTPUT);
     let help = expect_exit(0, node_command(&["--help"]), "");
-    let defaults = ["data/node_", "0.0.0.0:", "node_1:1234", "6000-10000", "2000", "4194304"];
+    let defaults = ["data/node_", "0.0.0.0", "node_1:1234", "6000-10000", "2000", "4194304"];
     assert!(defaults.iter().all(|default| help.contains(default)), "{help}");
 }
 
@@ -116,10 +116,8 @@ fn node_reads_settings_from_flags_and_variables() {
 
     expect_exit(2, node_command(&[]), "");
     expect_exit(2, node_command(&["1", "--cluster-size", "10"]), "");
-    // The node must fail if its port is in use. Bind 0.0.0.0, as the node does, because a listener on 127.0.0.1 would
-    // conflict with the node only on Linux.
-    let _listener =
-        TcpListener::bind(address.replace("127.0.0.1", "0.0.0.0")).unwrap_or_else(|error| panic!("{address}: {error}"));
+    // The node must fail if its port is in use.
+    let _listener = TcpListener::bind(&address).unwrap_or_else(|error| panic!("{address}: {error}"));
     let mut command = node_command(&["1", "--peers", &peers]);
     command.current_dir(dir.path());
     expect_exit(1, command, "");

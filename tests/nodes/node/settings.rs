@@ -5,6 +5,7 @@ use std::process::{Output, Stdio};
 use raft_lab::event::mark::Mark;
 use raft_lab::event::paint::RESET;
 
+use crate::common::client_harness::assert_failure;
 use crate::common::{TestCluster, binary_path, clean_command};
 
 /// Runs `node` with `args` and an empty standard input. The node gets its settings only from `args` and `environment`,
@@ -117,7 +118,7 @@ fn help_lists_each_flag_with_variable_and_default() {
             ["--id", "NODE_ID", "required"],
             ["--cluster-size", "CLUSTER_SIZE", "3"],
             ["--peers", "PEERS", "from --cluster-size"],
-            ["--listen", "LISTEN", "0.0.0.0"],
+            ["--listen", "LISTEN", "from --peers"],
             ["--data-dir", "DATA_DIR", "data/node_<id>"],
             ["--election-timeout-ms", "ELECTION_TIMEOUT_MS", "6000-10000"],
             ["--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "2000"],
@@ -132,6 +133,34 @@ fn help_lists_each_flag_with_variable_and_default() {
             assert!(around_variable.is_some_and(|(_, rest)| rest.contains(default)), "{flag} in\n{help}");
         }
     }
+}
+
+/// 127.0.0.2 stands for the other addresses of the machine.
+#[test]
+#[cfg(target_os = "linux")] // other systems have only 127.0.0.1
+fn node_listens_only_on_its_own_address() {
+    for host in ["127.0.0.1", "localhost"] {
+        let mut cluster = TestCluster::new_stopped(1, &[]);
+        let port = cluster.address(1).port();
+        let mut command = cluster.node_command(1);
+        command.env("PEERS", format!("1={host}:{port}")).env_remove("LISTEN");
+        cluster.start_node_with(1, command);
+        cluster.wait_until("the node answers", || cluster.request(1, "status").ok());
+
+        let error = std::net::TcpStream::connect(("127.0.0.2", port)).expect_err(host);
+        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
+    }
+}
+
+/// No machine has the address 192.0.2.1 (RFC 5737). The data directory is a file, so the node exits in any case.
+#[test]
+fn address_of_another_machine_suggests_listen() {
+    let output = run_node(&["1", "--listen", "192.0.2.1:1234", "--data-dir", &binary_path("node")], &[]);
+    assert_failure(
+        &output,
+        1,
+        &["cannot listen on 192.0.2.1:1234", "no such address", "--listen (LISTEN) to 0.0.0.0:"],
+    );
 }
 
 #[test]
