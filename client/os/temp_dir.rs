@@ -7,7 +7,7 @@
 
 use std::env;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::{self, Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -31,7 +31,7 @@ const NORMAL_SHUTDOWN_MESSAGE: &[u8] = b"done";
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 const MAX_ATTEMPTS: usize = 60;
 
-/// A directory under the system's temporary directory. It is deleted on drop.
+/// A directory under the system's temporary directory, which only this user can enter. It is deleted on drop.
 pub struct TempDir {
     pub path: PathBuf,
     cleanup_process: Child,
@@ -104,9 +104,8 @@ pub fn run_cleanup_process() -> Result<(), Failure> {
     let random_number = Random::from_os().next_u64();
     let dir = system_temp_dir.join(format!("raft-lab-{random_number:016x}"));
 
-    // Use `create_dir`, which fails if `dir` already exists, so that this process never deletes a directory that it did
-    // not create.
-    let created = fs::create_dir_all(&system_temp_dir).and_then(|()| fs::create_dir(&dir));
+    // This fails if `dir` already exists, so this process never deletes a directory that it did not create.
+    let created = fs::create_dir_all(&system_temp_dir).and_then(|()| create_private_dir(&dir));
     if let Err(error) = created {
         return print_line(format_args!("cannot make {}: {error}", dir.display()));
     }
@@ -126,6 +125,16 @@ pub fn run_cleanup_process() -> Result<(), Failure> {
         remove_with_retries(&dir);
     }
     Ok(())
+}
+
+/// On Unix, all users share the temporary directory. On Windows, each has a private one.
+fn create_private_dir(dir: &Path) -> io::Result<()> {
+    #[cfg_attr(not(unix), allow(unused_mut))]
+    let mut builder = fs::DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+
+    builder.create(dir)
 }
 
 /// Deletes `dir` until it stays deleted for [`RETRY_DELAY`], or the attempts are used up.

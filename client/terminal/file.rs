@@ -264,7 +264,7 @@ fn replace_atomically(path: &Path, text: &str) -> io::Result<()> {
 
     // Read the permissions first, so that no temporary file is left behind if `path` has been deleted.
     let permissions = fs::metadata(path)?.permissions();
-    let mut temp_file = File::create_new(&temp_path)?;
+    let mut temp_file = create_private_file(&temp_path)?;
 
     let result = temp_file
         .write_all(text.as_bytes())
@@ -274,6 +274,16 @@ fn replace_atomically(path: &Path, text: &str) -> io::Result<()> {
         let _ = files::remove_file(&temp_path);
     }
     result
+}
+
+/// Creates a new file. On Unix, only this user can read it.
+pub fn create_private_file(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true);
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+
+    options.open(path)
 }
 
 #[cfg(test)]

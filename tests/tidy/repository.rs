@@ -96,7 +96,7 @@ fn manual_is_not_compiled_in() {
 fn every_thread_has_a_name() {
     let mut errors = Vec::new();
     for (path, text) in read_files(&["src", "client"], &[".rs"]) {
-        for after_builder in text.split("Builder::new()").skip(1) {
+        for after_builder in text.replace("DirBuilder", "").split("Builder::new()").skip(1) {
             if !after_builder.trim_start().starts_with(".name(") {
                 errors.push(path.clone());
             }

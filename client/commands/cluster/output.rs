@@ -23,6 +23,7 @@ use raft_lab::types::NodeId;
 use crate::commands::watch::LiveRows;
 use crate::log_output::feed::WatchedLine;
 use crate::log_output::throttle::{self, Throttle};
+use crate::terminal::file::create_private_file;
 use crate::terminal::output::{Failure, print_raw, repeat_on_terminal};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
@@ -131,7 +132,7 @@ impl TerminalOutput {
     fn create(colors: bool, footer: String) -> Result<TerminalOutput, String> {
         let log_path = random_log_path();
         let log_file =
-            File::create_new(&log_path).map_err(|error| format!("cannot create {}: {error}", log_path.display()))?;
+            create_private_file(&log_path).map_err(|error| format!("cannot create {}: {error}", log_path.display()))?;
 
         let rows = LiveRows::with_input(colors, footer);
         Ok(TerminalOutput { rows, throttle: Throttle::default(), log_path, log_file: Some(log_file) })

@@ -3,6 +3,7 @@
 //! In a terminal, `watch` and `cluster` abbreviate each log line to one row. They omit the line number and checksum,
 //! which start with `#`. Rows that start with `-- ` are the client's own messages, and may have any length.
 
+use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -104,6 +105,23 @@ fn watch_starts_at_last_election_and_shows_discarded_entry() {
     cluster.kill(old_leader);
     cluster.start_node(old_leader);
     watch.wait_for_row(elected_row, &[&format!("node_{old_leader} F t"), " TRUNCATE ", " \"never committed\": leader"]);
+}
+
+/// `exam`, `play` and `scenario` create their temporary directories with the same code.
+#[test]
+#[ignore = "needs python3"]
+fn temporary_files_are_private() {
+    let dir = TempDir::new();
+    let (terminal, _) = start_cluster("umask 000", &dir);
+    terminal.wait_for_row(0, &["START"]);
+
+    let mut modes = Vec::new();
+    for entry in fs::read_dir(dir.path()).unwrap() {
+        let mode = entry.unwrap().metadata().unwrap().permissions().mode();
+        modes.push(format!("{:o}", mode & 0o777));
+    }
+    modes.sort();
+    assert_eq!(modes, ["600", "700"], "the log output, and the nodes' data");
 }
 
 #[test]
