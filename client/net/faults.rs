@@ -165,6 +165,20 @@ fn connect_to_node(options: &Options, node: NodeId) -> Result<Connection, NoAnsw
     }
 }
 
+/// After faults for all nodes, finds out whether the list of addresses is shorter or longer than the cluster.
+pub fn check_address_count(options: &Options, results: &FaultResults) -> Option<SizeMismatch> {
+    // If no node has answered, asking again would only double the wait.
+    let has_any_answer = results.iter().any(|(_, result)| match result {
+        Ok(()) => true,
+        Err(error) => error.why == NoAnswerKind::Declined,
+    });
+    if !has_any_answer {
+        return None;
+    }
+
+    SizeMismatch::poll(options)
+}
+
 /// Removes all link and timer faults from all nodes.
 pub fn heal_all_nodes(options: &Options) -> FaultResults {
     let faults_by_node: Vec<_> = options.cluster.members().map(|(node, _)| (node, vec![Fault::Heal])).collect();

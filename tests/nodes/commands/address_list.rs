@@ -6,6 +6,7 @@ use crate::common::TestCluster;
 use crate::common::client_harness::{
     FOLLOWER_STATUS, MockNode, reply_line, run_client, run_until_timeout, unused_address, utf8,
 };
+use crate::common::web::WebServer;
 
 #[track_caller]
 fn assert_list_is_blamed(output: &Output, exit_code: i32, problem: &str) {
@@ -43,13 +44,19 @@ fn commands_report_a_list_that_does_not_fit_the_cluster() {
         ("fault 5 crash", 2),
         ("log --node node_5", 2),
         ("scenario --live figure8", 2),
-        ("partition 1", 0),
-        ("heal", 0),
+        ("partition 1", 1),
+        ("heal", 1),
     ] {
         assert_list_is_blamed(&run(3, command), exit_code, "CLUSTER lists 3 of 5 nodes");
     }
     for command in ["partition 1", "heal"] {
         assert_list_is_blamed(&run(6, command), 1, "CLUSTER lists 6 addresses, but the cluster size is 5");
+    }
+
+    let web = WebServer::start_for_cluster(&addresses[..3].join(","), 3, &[]);
+    for (path, body) in [("/admin/partition", r#"{"parts":"1"}"#), ("/admin/heal", "{}")] {
+        let error = web.post(1, path, body).expect_status(503).error();
+        assert!(error.starts_with("not every node was reached, because CLUSTER lists 3 of 5 nodes"), "{error}");
     }
 }
 
