@@ -94,12 +94,16 @@ impl ClusterConnection {
     }
 
     /// Prepares for a new request, and drops the connection if the node has closed it since the last request. If a
-    /// request were sent on a closed connection, the client could not tell whether the node had received it.
+    /// request were sent on a closed connection, the client could not tell whether the node had received it. Also drops
+    /// a connection that may lead to another cluster.
     pub fn begin_request(&mut self) {
         if let Some(connection) = self.route.connection()
             && !connection.is_idle()
         {
             self.disconnect(NoAnswerKind::Closed.into());
+        }
+        if self.route.is_cluster_unconfirmed() {
+            self.disconnect(NoAnswerKind::OtherCluster.into());
         }
 
         self.restart_timeout();
@@ -142,9 +146,13 @@ impl ClusterConnection {
                         self.on_probe_finished(finished);
                     }
                 }
-                // Restart the timeout instead.
-                Step::GiveUp if self.retries_forever => self.route.begin(now),
                 Step::GiveUp => {
+                    // Restart the timeout instead, unless the list of addresses is wrong.
+                    if self.retries_forever && !self.route.is_blocked_by_other_cluster() {
+                        self.route.begin(now);
+                        continue;
+                    }
+
                     let error = explain::timeout_error(&self.route, &self.options);
                     self.timeout_outcome = Some(error.outcome);
                     return Err(Failure::Failed(error.message));

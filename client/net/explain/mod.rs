@@ -1,11 +1,13 @@
 //! Formats the messages that explain why a request is still pending or has failed. `leader.rs` calls these functions.
-//! `timeout.rs` formats the error for a timeout, and `endpoints.rs` finds out what is wrong at each address.
+//! `timeout.rs` formats the error for a timeout, and `two_clusters.rs` that for the address of another cluster.
+//! `endpoints.rs` finds out what is wrong at each address.
 //!
 //! The request's [`Route`] has recorded the result of contacting each address of the cluster (an *endpoint*).
 //! `route.whom` says which nodes may serve the request.
 
 mod endpoints;
 mod timeout;
+mod two_clusters;
 
 use raft_lab::session::endpoints::{Endpoint, Target};
 use raft_lab::session::route::Route;
@@ -15,9 +17,13 @@ use crate::net::advice::nodes_with_verb;
 use crate::net::connection::{Connection, is_other_service};
 use endpoints::{endpoint_label, has_unready_node, is_leader_busy, is_unconfirmed_by_leader, unanswered_endpoints};
 pub use timeout::timeout_error;
+pub use two_clusters::NOT_ONE_CLUSTER;
 
 /// Describes why the request is waiting. For example: `no leader found yet; node_2 and node_3 are unreachable`.
 pub fn wait_reason(route: &Route<Connection>, cluster: &Cluster) -> String {
+    if route.is_blocked_by_other_cluster() {
+        return NOT_ONE_CLUSTER.to_string();
+    }
     if let Some(node) = route.slow_disk() {
         return format!("the disk of {node} is slow");
     }

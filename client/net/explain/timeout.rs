@@ -20,6 +20,7 @@ use super::endpoints::{
     endpoint_label, endpoint_problem, has_unready_node, is_leader_busy, is_unconfirmed_by_leader, relevant_endpoints,
     unanswered_endpoints,
 };
+use super::two_clusters::{self, NOT_ONE_CLUSTER};
 use crate::net::advice::{UnreachableNodes, majority_help, specific_help, status_help};
 use crate::net::connection::{Connection, is_local_error};
 use crate::terminal::options::{Audience, Options};
@@ -34,6 +35,12 @@ pub struct TimeoutError {
 }
 
 pub fn timeout_error(route: &Route<Connection>, options: &Options) -> TimeoutError {
+    if route.is_blocked_by_other_cluster() {
+        let findings = two_clusters::describe_endpoints(route);
+        let message = join_error(NOT_ONE_CLUSTER, &findings, two_clusters::HELP, options.audience);
+        return TimeoutError { outcome: NOT_ONE_CLUSTER.to_string(), message };
+    }
+
     // `route.whom` says which nodes may serve the request.
     if let Target::One(node) = route.whom
         && !route.retries
@@ -47,11 +54,16 @@ pub fn timeout_error(route: &Route<Connection>, options: &Options) -> TimeoutErr
 
     let seconds = options.timeout.as_secs_f64();
     let summary = format!("{outcome} within {seconds} s");
-    let message = match options.audience {
-        Audience::Terminal => format!("{summary}\n  {}\n{help}", problems.join("\n  ")),
-        Audience::Http => format!("{summary}; {}; {help}", problems.join("; ")),
-    };
+    let message = join_error(&summary, &problems, &help, options.audience);
     TimeoutError { outcome, message }
+}
+
+/// Joins the parts of an error that has a finding for each address. An HTTP client gets a single line.
+fn join_error(summary: &str, findings: &[String], help: &str, audience: Audience) -> String {
+    match audience {
+        Audience::Terminal => format!("{summary}\n  {}\n{help}", findings.join("\n  ")),
+        Audience::Http => format!("{summary}; {}; {help}", findings.join("; ")),
+    }
 }
 
 fn describe_outcome(route: &Route<Connection>) -> String {

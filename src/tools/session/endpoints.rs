@@ -21,7 +21,7 @@ use super::probe::ProbeSchedule;
 pub use super::probe::next_attempt_timeout;
 pub use super::probe::{PROBE_TIMEOUT, Probe, Probed};
 use crate::settings::cluster::Cluster;
-use crate::types::{MAX_CLUSTER_SIZE, NodeId, Term};
+use crate::types::{ClusterId, MAX_CLUSTER_SIZE, NodeId, Term};
 use crate::wire::client::NodeStatus;
 
 /// The target of a request: which nodes may serve it.
@@ -37,11 +37,19 @@ pub enum Target {
     OneAsLeader(NodeId),
 }
 
+impl Target {
+    pub(super) fn needs_leader(self) -> bool {
+        matches!(self, Target::Leader | Target::OneAsLeader(_))
+    }
+}
+
 /// An address, and the results of contacting it.
 pub struct Endpoint<C> {
     pub address: String,
     /// The node that has replied at this address. The user's list need not be ordered by node id.
     pub node: Option<NodeId>,
+    /// The cluster id in the last reply from this address. It is kept while the node is stopped.
+    pub cluster: Option<ClusterId>,
 
     // What is known from probes.
     latest_probe: ProbeResult<C>,
@@ -82,6 +90,7 @@ impl<C> Endpoint<C> {
         Endpoint {
             address: address.to_string(),
             node: None,
+            cluster: None,
             latest_probe: ProbeResult::Unknown,
             probe_schedule: ProbeSchedule::default(),
             problem: None,
@@ -133,8 +142,9 @@ impl<C> Endpoint<C> {
     }
 
     fn record_success(&mut self, probed: Probed<C>) {
-        let NodeStatus { node, leader, role, term, .. } = probed.status;
+        let NodeStatus { node, cluster, leader, role, term, .. } = probed.status;
         self.node = Some(node);
+        self.cluster = cluster;
 
         // The node has answered the probe, but it cannot serve a request that needs the leader. If that request times
         // out, the user sees this text.
@@ -153,7 +163,7 @@ impl<C> Endpoint<C> {
         self.latest_probe = ProbeResult::Succeeded(Box::new(probed));
     }
 
-    fn record_failure(&mut self, error: NoAnswer) {
+    pub(super) fn record_failure(&mut self, error: NoAnswer) {
         self.set_problem(error);
         self.not_ready = None;
         self.latest_probe = ProbeResult::Failed;
@@ -350,7 +360,7 @@ impl<C> Endpoints<C> {
     }
 
     /// Returns the endpoints from the user's list.
-    fn listed(&self) -> &[Endpoint<C>] {
+    pub(super) fn listed(&self) -> &[Endpoint<C>] {
         &self.all[..self.listed_count]
     }
 }

@@ -7,6 +7,7 @@
 //! - [`endpoints`]: the state of each node address.
 //! - `probe`: a status request to one address, and its timing.
 //! - `selection`: selects the leader, or the best node for a read that needs no leader.
+//! - `own_cluster`: keeps requests for the leader away from the nodes of another cluster.
 //! - `link`: the connection to the selected node, and the test for whether it is broken.
 //! - [`no_answer`]: the error for a request that a node did not answer or did not execute.
 //!
@@ -61,6 +62,7 @@ mod link;
 pub mod log_reader;
 mod loss_check;
 pub mod no_answer;
+mod own_cluster;
 mod probe;
 pub mod question;
 pub mod route;

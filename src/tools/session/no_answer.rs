@@ -36,6 +36,8 @@ pub enum NoAnswerKind {
     Declined,
     /// The reply did not come from a node, but from a web server for example.
     OtherService,
+    /// The node belongs to another cluster than a majority of the addresses.
+    OtherCluster,
     /// Any other error. See the message.
     Other,
 }
@@ -50,6 +52,7 @@ impl NoAnswerKind {
             NoAnswerKind::Closed => "closed the connection",
             NoAnswerKind::Unconfirmed => "is the leader, but has not confirmed the request; it may lack a majority",
             NoAnswerKind::OtherService => "another service answers",
+            NoAnswerKind::OtherCluster => "belongs to another cluster",
             NoAnswerKind::Crowded | NoAnswerKind::Declined | NoAnswerKind::Ended | NoAnswerKind::Other => "no answer",
         }
     }

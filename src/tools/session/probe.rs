@@ -68,7 +68,7 @@ pub(super) struct ProbeSchedule {
     /// The probes up to this id (inclusive) are *outdated*: the client no longer wants their results.
     pub(super) outdated_up_to: u64,
     /// The duration of the last completed probe.
-    latency: Duration,
+    pub(super) latency: Duration,
 }
 
 impl ProbeSchedule {

@@ -37,6 +37,7 @@ use super::endpoints::{Endpoint, Endpoints, NotReady, Probe, Probed, Target};
 use super::exchange::{Exchange, ReplyProgress};
 use super::link::{CHECK_INTERVAL, Link};
 use super::no_answer::{NoAnswer, NoAnswerKind};
+use super::own_cluster::OwnCluster;
 use crate::settings::cluster::Cluster;
 use crate::types::NodeId;
 use crate::wire::client::{Answer, ErrorCode, NodeStatus, Request, SLOW_SYNC};
@@ -61,7 +62,8 @@ pub enum Step<'a, C> {
     /// Send these requests, then wait up to `limit` for a reply line or a probe result. Pass a line to
     /// [`Route::received`], and a connection error to [`Route::disconnect`].
     Exchange { connection: &'a mut C, requests: Vec<Request>, limit: Duration },
-    /// Stop: the timeout has passed, or the search has failed and [`Route::retries`] is false.
+    /// Stop: the timeout has passed, the search has failed and [`Route::retries`] is false, or
+    /// [`Route::is_blocked_by_other_cluster`].
     GiveUp,
 }
 
@@ -162,12 +164,22 @@ impl<C> Route<C> {
     /// Returns the time at which the current search stops waiting for slow probes. The wait is at most half of the
     /// timeout, to leave time for the request itself.
     fn selection_deadline(&self) -> Duration {
-        let wait = if self.endpoints.prefers_freshest { FRESHEST_SELECTION_TIMEOUT } else { SELECTION_TIMEOUT };
+        let wait = if self.endpoints.prefers_freshest {
+            FRESHEST_SELECTION_TIMEOUT
+        } else if self.whom.needs_leader() {
+            // On a slow network, the first reply must not decide alone. It may come from another cluster.
+            SELECTION_TIMEOUT + 2 * self.endpoints.shortest_latency()
+        } else {
+            SELECTION_TIMEOUT
+        };
         self.quiet_since + wait.min(self.timeout / 2)
     }
 
     /// Returns whether to give up the search for a node before the timeout.
     fn should_stop_searching(&self, now: Duration) -> bool {
+        if self.is_blocked_by_other_cluster() {
+            return self.endpoints.all_probed() && !self.endpoints.has_reply_without_id();
+        }
         if self.retries {
             return false;
         }
@@ -189,8 +201,8 @@ impl<C> Route<C> {
         schedule.next_due_at(CHECK_INTERVAL).max(not_before)
     }
 
-    /// A request for one node first probes only its listed address. The other probes are rarely needed, and that of a
-    /// frozen node would keep its socket open long after the request.
+    /// A request for one node first probes only its listed address. The other probes are often not needed, and that of
+    /// a frozen node would keep its socket open long after the request.
     fn earliest_search_probe(&self, endpoint_index: usize) -> Duration {
         if let Target::One(node) | Target::OneAsLeader(node) = self.whom
             && let Some(listed_index) = self.listed_ids.iter().position(|listed_id| *listed_id == node)
@@ -251,6 +263,9 @@ impl<C> Route<C> {
     /// Records the result of a probe, and closes the link if the result shows that waiting for its reply is pointless.
     pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
         let Some(probed_index) = self.endpoints.record_probe_result(now, probe, result) else { return };
+        if self.whom.needs_leader() {
+            self.avoid_other_clusters(now);
+        }
         let Some(link) = &self.link else { return };
 
         let has_recent_data = now < self.quiet_since + CHECK_INTERVAL;
@@ -272,6 +287,17 @@ impl<C> Route<C> {
             // The connected node is silent, and the probed one can take over.
             self.endpoints.all[link.endpoint_index].was_slow = true;
             self.leave_node(now, NoAnswerKind::Silent.into());
+        }
+    }
+
+    /// Discards the replies from other clusters, and closes the link unless it leads to the right one.
+    fn avoid_other_clusters(&mut self, now: Duration) {
+        self.endpoints.discard_foreign_replies();
+
+        let Some(link) = &self.link else { return };
+        let connected_endpoint = &self.endpoints.all[link.endpoint_index];
+        if !self.endpoints.own_cluster().admits(connected_endpoint) {
+            self.leave_node(now, NoAnswerKind::OtherCluster.into());
         }
     }
 
@@ -489,8 +515,32 @@ impl<C> Route<C> {
 
     /// Returns whether the client is connected to a leader, with a request that no other node could serve.
     pub fn waits_for_leader(&self) -> bool {
-        let needs_leader = matches!(self.whom, Target::Leader | Target::OneAsLeader(_));
-        needs_leader && self.status().is_some_and(NodeStatus::leads)
+        self.whom.needs_leader() && self.status().is_some_and(NodeStatus::leads)
+    }
+
+    /// Returns whether the addresses lead to several clusters, and no node may get the request: no cluster has a
+    /// majority of the addresses, or the selected node is not in that cluster.
+    pub fn is_blocked_by_other_cluster(&self) -> bool {
+        if !self.whom.needs_leader() {
+            return false;
+        }
+
+        let own_cluster = self.endpoints.own_cluster();
+        if own_cluster == OwnCluster::Unknown {
+            return true;
+        }
+
+        let Target::OneAsLeader(node) = self.whom else { return false };
+        let candidates = self.endpoints.possible_endpoints(node);
+        !candidates.is_empty() && candidates.iter().all(|endpoint| own_cluster.is_foreign(endpoint))
+    }
+
+    /// Returns whether the client has chosen the connected node's cluster without replies from a majority of the
+    /// addresses. It should then search again before the next request, because more nodes may reply by then.
+    pub fn is_cluster_unconfirmed(&self) -> bool {
+        let Some(link) = &self.link else { return false };
+        let cluster = self.endpoints.all[link.endpoint_index].cluster;
+        self.whom.needs_leader() && cluster.is_some_and(|id| !self.endpoints.has_listed_majority(id))
     }
 
     /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.

@@ -11,12 +11,14 @@
 //!   the data. The client prefers a node that has caused no trouble. Among those, it prefers the one that is listed
 //!   first, or with `prefers_freshest` the one that has applied the most entries.
 //! - `One` and `OneAsLeader`: one particular node.
+//!
+//! `Leader` and `OneAsLeader` never select a node that is known to belong to another cluster (`own_cluster.rs`).
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
 use super::endpoints::{Endpoint, Endpoints, Target};
-use crate::types::Term;
+use crate::types::{NodeId, Term};
 use crate::wire::client::NodeStatus;
 
 /// An endpoint whose latest probe has succeeded.
@@ -59,8 +61,7 @@ impl<C> Endpoints<C> {
             Target::Anybody => self.select_or_wait_for_best(),
 
             Target::One(node) => self.best_responder(|status| status.node == node),
-            // Wait until the node knows a leader. If that is another node, it redirects, and the request fails.
-            Target::OneAsLeader(node) => self.best_responder(|status| status.node == node && status.leader.is_some()),
+            Target::OneAsLeader(node) => self.select_node_as_leader(node, is_done_waiting),
         }
     }
 
@@ -68,8 +69,7 @@ impl<C> Endpoints<C> {
     fn select_leader(&self, is_done_waiting: bool) -> Option<usize> {
         // A deposed leader may still report that it is the leader. Wait for replies from a majority, because at least
         // one of them has reached the newest leader's term.
-        let has_majority_replied = self.responders().count() > self.listed_count / 2;
-        if !has_majority_replied && !is_done_waiting {
+        if !self.has_majority_replied() && !is_done_waiting {
             return None;
         }
 
@@ -81,21 +81,42 @@ impl<C> Endpoints<C> {
         if is_done_waiting { self.follower_for_redirect(term) } else { None }
     }
 
+    /// Waits until `node` knows a leader. If that is another node, it redirects, and the request fails.
+    fn select_node_as_leader(&self, node: NodeId, is_done_waiting: bool) -> Option<usize> {
+        let is_suitable = |status: &NodeStatus| status.node == node && status.leader.is_some();
+        let suitable = self.own_responders().filter(|responder| is_suitable(responder.status));
+        let best = suitable.min_by_key(|responder| Penalty::of(responder.endpoint))?;
+
+        // A leader would accept a write, but the other replies may show that it belongs to another cluster.
+        if best.status.leads() && !self.has_majority_replied() && !is_done_waiting {
+            return None;
+        }
+        Some(best.index)
+    }
+
+    /// Returns whether a majority of the listed addresses has replied, all from one cluster.
+    fn has_majority_replied(&self) -> bool {
+        let own_cluster = self.own_cluster();
+        let members = self.responders().filter(|responder| own_cluster.is_confirmed_by(responder.endpoint));
+        members.count() > self.listed_count / 2
+    }
+
     fn newest_term_with_leader(&self) -> Option<Term> {
-        let with_leader = self.responders().filter(|responder| responder.status.leader.is_some());
+        let with_leader = self.own_responders().filter(|responder| responder.status.leader.is_some());
         with_leader.map(|responder| responder.status.term).max()
     }
 
     /// Returns an endpoint of the leader of `term`. If several addresses reach it, prefers one without a problem.
     fn leader_of(&self, term: Term) -> Option<usize> {
-        let leaders = self.responders().filter(|responder| responder.is_current_in(term) && responder.status.leads());
+        let leaders =
+            self.own_responders().filter(|responder| responder.is_current_in(term) && responder.status.leads());
         let best = leaders.min_by_key(|leader| leader.endpoint.problem.is_some())?;
         Some(best.index)
     }
 
     /// Returns a follower in `term` that is worth asking for the leader's address. Prefers one that was not slow.
     fn follower_for_redirect(&self, term: Term) -> Option<usize> {
-        let in_term = self.responders().filter(|responder| responder.is_current_in(term));
+        let in_term = self.own_responders().filter(|responder| responder.is_current_in(term));
         let followers = in_term.filter(|responder| self.needs_redirect(responder.status));
         let best = followers.min_by_key(|follower| follower.endpoint.was_slow)?;
         Some(best.index)
@@ -154,6 +175,18 @@ impl<C> Endpoints<C> {
         let suitable = self.responders().filter(|responder| is_suitable(responder.status));
         let best = suitable.min_by_key(|responder| Penalty::of(responder.endpoint))?;
         Some(best.index)
+    }
+
+    /// Returns the responders that may get a request which needs the leader.
+    fn own_responders(&self) -> impl Iterator<Item = Responder<'_, C>> {
+        let own_cluster = self.own_cluster();
+        self.responders().filter(move |responder| own_cluster.admits(responder.endpoint))
+    }
+
+    /// Returns how long the quickest successful probe took, or zero if there is none.
+    pub(super) fn shortest_latency(&self) -> Duration {
+        let latencies = self.responders().map(|responder| responder.endpoint.probe_schedule.latency);
+        latencies.min().unwrap_or_default()
     }
 
     fn responders(&self) -> impl Iterator<Item = Responder<'_, C>> {

@@ -1,4 +1,4 @@
-//! Tests the client with a list of addresses that is shorter or longer than the cluster.
+//! Tests the client with a list of addresses that is shorter or longer than the cluster, or leads to another one.
 
 use std::process::Output;
 
@@ -73,4 +73,56 @@ fn timeout_with_a_short_list_names_the_majority_before_the_list() {
         assert!(!utf8(&output.stderr).contains("heal"), "it would not reach node_4 and node_5: {output:?}");
         assert!(utf8(&output.stderr).contains("If node_1 and node_3 are stopped"), "{output:?}");
     }
+}
+
+#[test]
+fn write_never_reaches_the_cluster_of_one_wrong_address() {
+    let [mut own, other] = [3, 1].map(|size| TestCluster::start_with_fixed_leader(size, &[("FAULTS", "on")]));
+    for cluster in [&own, &other] {
+        cluster.append("first");
+        cluster.wait_for_equal_logs();
+    }
+    // The wrong address takes the place of node_1, the leader.
+    let addresses = [other.address(1), own.address(2), own.address(3)].map(|address| address.to_string());
+    let run = |arguments: &[&str]| run_client(&[&addresses.join(",")], arguments);
+    let assert_refused = |arguments: &[&str], last_words: &str| {
+        let output = run(arguments);
+        let stderr = utf8(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(stderr.contains("these addresses are not one cluster") && stderr.contains(last_words), "{stderr}");
+    };
+
+    let output = run(&["append", "grüße"]);
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(own.wait_for_equal_logs().len(), 2);
+    assert_refused(&["append", "--node", "1", "x"], "not written");
+    assert_refused(&["scenario", "--live", "typical-run"], "help: for details");
+
+    own.kill(3);
+    assert_refused(&["append", "x"], "not written");
+    assert_refused(&["put", "a", "x"], &format!("{}: connection refused", addresses[2]));
+    assert_refused(&["log", "--follow"], &format!("{}: has cluster ID ", addresses[0]));
+
+    assert_eq!(own.wait_for_equal_logs().len(), 2);
+    assert_eq!(other.wait_for_equal_logs().len(), 1);
+}
+
+#[test]
+fn web_server_leaves_another_cluster_once_its_own_has_started() {
+    let mut own = TestCluster::new_stopped(3, &[]);
+    let other = TestCluster::start(1);
+    other.append("first");
+    let addresses = [own.address(1), own.address(2), other.address(1)].map(|address| address.to_string());
+    let web = WebServer::start_for_cluster(&addresses.join(","), 3, &[]);
+    // Only the other cluster replies, so the server cannot know better.
+    web.post(1, "/keys/a", r#"{"type":"PUT","value":"früh"}"#).expect_status(204);
+    web.get(1, "/keys/a").expect_status(200);
+
+    own.start_node(1);
+    own.start_node(2);
+    own.append("own");
+    own.wait_for_equal_logs();
+
+    web.post(1, "/keys/log", r#"{"type":"APPEND","value":"spät"}"#).expect_status(204);
+    assert_eq!(web.get(1, "/keys/log").expect_status(200).body, "[\"own\",\"spät\"]\n");
 }

@@ -2,6 +2,7 @@
 //! `tests/simulation/slow.rs` tests the rules against whole clusters.
 
 mod changes;
+mod own_cluster;
 
 use std::time::Duration;
 
