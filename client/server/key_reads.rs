@@ -1,8 +1,8 @@
 //! Handles `GET /keys/KEY`, which returns the list of strings under a key, and `GET /keys`, which lists all keys.
 //! Both respond with a JSON array, such as `["cat","dog"]`.
 //!
-//! A read from the leader is *linearizable*. A *local* read returns one node's own copy of the data, which may be
-//! stale. The `Raft-…` response headers report how fresh the data is.
+//! By default, the leader answers, and the read is *linearizable*. A *local* read returns one node's own copy of the
+//! data, which may be stale. The `Raft-…` response headers report how fresh the data is.
 //!
 //! A node sends a long list in several *pages*. A `PageReader` is a connection that fetches the pages and joins them.
 
@@ -19,6 +19,9 @@ use super::gateway::Gateway;
 use super::response::{error_response, json_response, node_down_response, retry_later_response};
 use crate::net::pages::{CHANGING_LIST_HELP, PageReader, ResponsePage};
 use crate::terminal::output::Failure;
+
+/// The query for a local read from the port's node.
+pub const LOCAL_QUERY: &str = "consistency=local";
 
 /// The maximum total size of the strings in one response. The server allows 128 connections, so buffered responses use
 /// at most 1 GiB. Only two lists can be larger than this limit: the list under `LOG_KEY`, and the list of all keys.
@@ -160,6 +163,11 @@ fn with_source_headers(response: Response, node_name: &str, freshness: Freshness
 fn failed_read_response(target: Target, failure: &Failure) -> Response {
     match target {
         Target::One(node) => node_down_response(node, failure.message()),
-        _ => retry_later_response(failure.message()),
+        _ => failed_linearizable_read_response(failure.message()),
     }
+}
+
+fn failed_linearizable_read_response(reason: &str) -> Response {
+    let hint = format!("Without a majority, ?{LOCAL_QUERY} reads this node's copy, which may be stale");
+    retry_later_response(&format!("{reason}. {hint}"))
 }

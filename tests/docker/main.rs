@@ -396,17 +396,20 @@ fn http_api_works_and_is_published_on_localhost_only(cluster: &ComposeCluster) {
     let (code, _) = http_request(HTTP_BASE_PORT + 2, "POST /keys/a", &headers, put_body);
     assert_eq!(code, "204");
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 3 {
-        // Each port serves reads from a different node. Poll, because a follower may lag briefly.
+        // Each port serves local reads from a different node. Poll, because a follower may lag briefly.
         wait_for("the value is on every node", || {
-            (http_request(port, "GET /keys/a", "", "") == ("200".to_string(), "[\"cat\",\"dog\"]".to_string()))
+            (http_request(port, "GET /keys/a?consistency=local", "", "")
+                == ("200".to_string(), "[\"cat\",\"dog\"]".to_string()))
                 .then_some(())
         });
     }
     cluster.stop_node("node_2");
-    let (code, body) = http_request(HTTP_BASE_PORT + 1, "GET /keys/a", "", "");
+    let (code, body) = http_request(HTTP_BASE_PORT + 1, "GET /keys/a?consistency=local", "", "");
     assert!(code == "503" && body.contains("node_2"), "{code} {body}");
     let (code, _) = http_request(HTTP_BASE_PORT + 1, "POST /keys/a", &headers, put_body);
     assert_eq!(code, "204", "a write must reach the leader from any port");
+    let (code, _) = http_request(HTTP_BASE_PORT + 1, "GET /keys/a", "", "");
+    assert_eq!(code, "200", "a read must reach the leader from any port");
     docker(&["container", "start", "node_2"]);
     let published = docker(&["port", "web"]);
     assert!(
@@ -492,7 +495,7 @@ fn http_write_succeeds_only_in_majority_partition(cluster: &ComposeCluster) {
     cluster.wait_until_settled(&FIVE_NODES);
     for port in HTTP_BASE_PORT..HTTP_BASE_PORT + 5 {
         wait_for("every node has the majority's value", || {
-            (http_request(port, "GET /keys/a", "", "").1 == "[\"majority\"]").then_some(())
+            (http_request(port, "GET /keys/a?consistency=local", "", "").1 == "[\"majority\"]").then_some(())
         });
     }
 }

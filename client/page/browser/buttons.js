@@ -55,7 +55,7 @@
     }
 
     async get(path, key) {
-      const { ok, said } = await request(`${path}?consistency=linearizable`);
+      const { ok, said } = await request(path);
       return ok ? `${JSON.stringify(key)} = ${JSON.stringify(said)}` : said.error;
     }
 

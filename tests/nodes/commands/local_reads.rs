@@ -49,7 +49,10 @@ fn check_lone_node_serves_data(settings: &[(&str, &str)]) {
         &run_client_on(&cluster, &["keys", "--stale"]),
         "\"a\" values=1\n\"log\" values=21\n",
     );
-    assert_eq!(WebServer::start(&cluster, &[]).get(2, "/keys/a").expect_status(200).body, "[\"cat\"]\n");
+    assert_eq!(
+        WebServer::start(&cluster, &[]).get(2, "/keys/a?consistency=local").expect_status(200).body,
+        "[\"cat\"]\n"
+    );
 
     let status_after = cluster.wait_until("the node reports its status", || cluster.status(2));
     assert_eq!(
@@ -121,7 +124,7 @@ fn http_and_status_show_follower_lag() {
     // Send two requests. The second reuses the web server's connection to the node, and must still report the new
     // commit index.
     for leader_commit in ["1000", "2000"] {
-        let response = web.get(1, "/keys").expect_status(200);
+        let response = web.get(1, "/keys?consistency=local").expect_status(200);
         let headers = ["Raft-Leader-Commit-Index", "Raft-Last-Log-Index"].map(|name| response.header(name).unwrap());
         assert_eq!(headers, [leader_commit, "7"]);
     }
@@ -146,7 +149,7 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
         content.into_iter().for_each(|content| fs::write(&committed_file, content).unwrap());
         cluster.start_node(1);
         wait_for_not_ready_error(&cluster, 1, reason);
-        let response = web.get(1, "/keys/a").expect_status(503);
+        let response = web.get(1, "/keys/a?consistency=local").expect_status(503);
         assert!(response.error().starts_with(&format!("node_1 is not ready: {reason}; ")), "{}", response.error());
     }
     let commands = [&["log", "--stale"][..], &["log", "--node", "1"]];
@@ -162,7 +165,7 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
     }
     cluster.start_node(2);
     client_harness::assert_success(&run_client_on(&cluster, &["log", "--node", "1"]), &log);
-    web.get(1, "/keys/a").expect_status(200);
+    web.get(1, "/keys/a?consistency=local").expect_status(200);
 }
 
 /// The cluster trusts only one registered disk per node. node_1 first runs on a new disk, which is untrusted until the

@@ -59,7 +59,7 @@ fn commands_work_if_connecting_takes_four_seconds() {
         scope.spawn(|| assert_output_contains(&["append", "語"], "ok "));
         scope.spawn(|| assert_output_contains(&["log", "--stale"], &first));
         scope.spawn(|| assert_output_contains(&["fault", "1", "heal"], ""));
-        for path in ["/keys/log", "/admin/status"] {
+        for path in ["/keys/log", "/keys/log?consistency=local", "/admin/status"] {
             scope.spawn(|| web.get(1, path).expect_status(200));
         }
         let mut watch =

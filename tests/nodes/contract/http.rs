@@ -47,6 +47,10 @@ fn key_routes_write_and_read_lists() {
         }
         assert_eq!(web.get(leader, &format!("/keys{query}")).expect_status(200).body, "[\"a\"]\n");
     }
+    let local_read = web.get(follower, "/keys?consistency=local").expect_status(200);
+    for pattern in ["Raft-Leader-Commit-Index: #", "Raft-Last-Log-Index: #"] {
+        assert_header(&local_read, pattern);
+    }
     let refused = web.post(follower, "/keys/a?only=node", PUT_BODY).expect_status(503);
     assert_json_members(&refused.body, "error may_still_happen");
 }

@@ -88,7 +88,7 @@ fn lack_of_file_descriptors_is_not_blamed_on_node() {
 
     // The server accepts the first connections, and the later ones use up its file descriptors.
     let connections: Vec<TcpStream> = (0..20).map(|_| connect()).collect();
-    for (stream, path) in connections.iter().zip(["/admin/status", "/admin/cluster", "/keys/a"]) {
+    for (stream, path) in connections.iter().zip(["/admin/status", "/admin/cluster", "/keys/a?consistency=local"]) {
         let body = wait_until("the request fails", || get_body(stream, path), |body| body.contains(r#""error""#));
         assert!(body.contains("run out of resources: Too many open files"), "{path}: {body}");
         assert!(!body.contains("does not answer") && !body.contains(r#""up""#), "{path}: {body}");

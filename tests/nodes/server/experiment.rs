@@ -69,7 +69,7 @@ impl Experiment {
     fn assert_list_on_all_nodes(&self, expected_list: &str) {
         for node in self.cluster.running_nodes() {
             assert_eq!(
-                self.web.get(node, "/keys/a").expect_status(200).body,
+                self.web.get(node, "/keys/a?consistency=local").expect_status(200).body,
                 format!("{expected_list}\n"),
                 "node {node}"
             );
@@ -91,7 +91,7 @@ fn key_value_store_survives_failover_and_quorum_loss() {
     let after_append =
         experiment.write_and_verify(old_leader, "APPEND", r#"["mouse"]"#, after_put, r#"["cat","dog","mouse"]"#);
     // Task 2.4: a GET changes no state.
-    experiment.web.get(old_leader, "/keys/a?consistency=linearizable").expect_status(200);
+    experiment.web.get(old_leader, "/keys/a").expect_status(200);
     assert_eq!(experiment.wait_until_stable("the cluster is stable after the read"), after_append);
 
     // Task 3.1: kill the leader. The cluster elects a new leader in a later term, and that leader commits a no-op.
@@ -131,7 +131,7 @@ fn key_value_store_survives_failover_and_quorum_loss() {
         (after_second_put.term, after_second_put.commit)
     );
 
-    // Task 3.5: PUT, APPEND and a linearizable GET fail, because there is no leader. A plain GET still returns the
+    // Task 3.5: PUT, APPEND and GET fail, because there is no leader. A local read still returns the
     // survivor's committed state.
     let short_timeout_web = WebServer::start(&experiment.cluster, &["--timeout", "0.3"]);
     for request_type in ["PUT", "APPEND"] {
@@ -140,7 +140,7 @@ fn key_value_store_survives_failover_and_quorum_loss() {
             .expect_status(503);
         assert_eq!(json_member(&response.json(), "may_still_happen"), Some(Json::Bool(false)), "{}", response.body);
     }
-    short_timeout_web.get(survivor, "/keys/a?consistency=linearizable").expect_status(503);
+    short_timeout_web.get(survivor, "/keys/a").expect_status(503);
     experiment.assert_list_on_all_nodes(r#"["bird"]"#);
 
     // Task 3.6: restart both stopped nodes. The cluster elects a leader in a later term, and all logs are equal again.

@@ -3,6 +3,7 @@
 
 mod connections;
 mod experiment;
+mod linearizable_reads;
 mod log_reads;
 mod read_after_write;
 mod write_order;
@@ -48,11 +49,11 @@ fn example_requests_from_assignment_succeed_with_curl() {
         assert_eq!(curl(&["-H", content_type, "-d", put_body, &web.url(node, &path)]), "204");
         let append_body = "{\"type\": \"APPEND\",\n\"value\": [\"mouse\"]\n}\n";
         assert_eq!(curl(&["-H", content_type, "-d", append_body, &web.url(node, &path)]), "204");
-        let response = curl(&[&web.url(node % 3 + 1, &format!("{path}?consistency=linearizable"))]);
+        let response = curl(&[&web.url(node % 3 + 1, &path)]);
         assert_eq!(response, "[\"cat\",\"dog\",\"mouse\"]\n200");
         // Retry the local read, because this node may apply the write only after the response was sent.
         cluster.wait_until("the node has applied the write", || {
-            (web.get(node, &path).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
+            (web.get(node, &format!("{path}?consistency=local")).body == "[\"cat\",\"dog\",\"mouse\"]\n").then_some(())
         });
         let status = curl(&[&web.url(node, "/admin/status")]);
         let (fields, syncing_seconds) = status.split_once("\"syncing_seconds\":").expect(&status);
@@ -71,7 +72,7 @@ fn example_requests_from_assignment_succeed_with_curl() {
         child.stdin.take().unwrap().write_all(long_body.as_bytes()).unwrap();
         assert_eq!(child.wait_with_output().unwrap().stdout, b"204");
     }
-    let head = curl(&["--head", &web.url(2, "/keys/a1?consistency=linearizable")]);
+    let head = curl(&["--head", &web.url(2, "/keys/a1")]);
     assert!(head.contains("200 OK") && head.contains("Content-Length: 22") && !head.contains("mouse"), "{head}");
 }
 
@@ -104,7 +105,8 @@ fn each_port_serves_its_node_and_validates_requests() {
     let addresses = [3, 2, 1].map(|node| cluster.address(node).to_string()).join(",");
     let web = WebServer::start_for_cluster(&addresses, 3, &["--host", "Lab.example,other"]);
     for node in 1..=3 {
-        let response = web.request(node, "GET", "/keys/log", &[("Host", "lab.example:9")], "").expect_status(200);
+        let headers = [("Host", "lab.example:9")];
+        let response = web.request(node, "GET", "/keys/log?consistency=local", &headers, "").expect_status(200);
         assert_eq!(
             (&*response.body, response.header("Raft-Node")),
             ("[]\n", Some(format!("node_{node}"))),
@@ -167,7 +169,7 @@ fn each_port_serves_its_node_and_validates_requests() {
         let error = web.post(1, path, &put_many_values(1)).error();
         assert!(error.contains(expected), "{error}");
     }
-    web.get(1, "/keys/a?consistency=linearizable").expect_status(404);
+    web.get(1, "/keys/a").expect_status(404);
     web.post(1, "/keys/a", &put_many_values(1024)).expect_status(204);
     web.post(1, "/keys/a", &put_long_value(65_535)).expect_status(204);
 
@@ -175,11 +177,8 @@ fn each_port_serves_its_node_and_validates_requests() {
         let path = format!("/keys/{path}");
         web.post(1, &path, r#"{"type":"APPEND","value":"1"}"#).expect_status(204);
         web.post(2, &path, r#"{"type":"APPEND","value":["2","3"]}"#).expect_status(204);
-        assert_eq!(
-            web.get(3, &format!("{path}?consistency=linearizable")).expect_status(200).body,
-            "[\"1\",\"2\",\"3\"]\n"
-        );
-        let keys = web.get(3, "/keys?consistency=linearizable").expect_status(200);
+        assert_eq!(web.get(3, &path).expect_status(200).body, "[\"1\",\"2\",\"3\"]\n");
+        let keys = web.get(3, "/keys").expect_status(200);
         assert!(keys.body.contains(&format!("\"{key}\"")), "{key} is not in {}", keys.body);
     }
 }
@@ -214,7 +213,7 @@ fn http_writes_survive_leader_crash_exactly_once() {
     });
     let expected: Vec<String> = (0..WRITES).map(|number| format!("\"{number}\"")).collect();
     for key in 1..=3 {
-        let list = web.get(key, &format!("/keys/{key}?consistency=linearizable")).expect_status(200);
+        let list = web.get(key, &format!("/keys/{key}")).expect_status(200);
         assert_eq!(list.body, format!("[{}]\n", expected.join(",")));
     }
 }
@@ -263,14 +262,14 @@ fn error_503_states_whether_write_may_still_commit() {
     assert_eq!(cluster.inject_fault(leader, "timer on").unwrap(), "ok fault");
     cluster.wait_until("the leader steps down", || (cluster.status(leader)?.leader.is_none()).then_some(()));
     assert_refused(leader, "/keys/a", "", false);
-    let read_response = web.get(leader, "/keys").expect_status(200);
+    let read_response = web.get(leader, "/keys?consistency=local").expect_status(200);
     let seconds = read_response.header("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
     assert!(
         seconds.is_some_and(|seconds| seconds > 0.0),
         "expected the time since the node stepped down: {}",
         read_response.head
     );
-    let response = web.get(followers[1], "/keys/a").expect_status(503);
+    let response = web.get(followers[1], "/keys/a?consistency=local").expect_status(503);
     assert_eq!(json_member(&response.json(), "node"), Some(Json::string(format!("node_{}", followers[1]))));
     assert_eq!(response.header("Retry-After").as_deref(), Some("1"));
     assert!(response.error().contains("does not answer: connection refused"), "{}", response.body);

@@ -24,7 +24,7 @@ fn local_read_is_stale_only_after_waiting_for_recent_write() {
             let started_at = Instant::now();
             web.post(leader, write_path, &body).expect_status(204);
 
-            let read = web.get(follower, read_path);
+            let read = web.get(follower, &format!("{read_path}?consistency=local"));
             let is_fresh = read.body.contains(text);
             assert_eq!(read.header("Raft-Node"), Some(format!("node_{follower}")), "{}", read.body);
             assert!(is_fresh || started_at.elapsed() >= MAX_WAIT, "{read_path} did not wait: {}", read.body);
@@ -47,7 +47,7 @@ fn local_read_does_not_wait_for_node_without_leader() {
 
     for _ in 0..ROUNDS {
         web.post(1, "/keys/a", r#"{"type":"PUT","value":"ü"}"#).expect_status(204);
-        web.get(2, "/keys/a").expect_status(404);
+        web.get(2, "/keys/a?consistency=local").expect_status(404);
     }
 
     let count = cut_off.requests().iter().filter(|line| *line == "status").count();

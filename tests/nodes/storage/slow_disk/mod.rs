@@ -77,8 +77,8 @@ impl SlowDiskCluster {
                 (is_syncing || self.last_index() > index_before).then_some(())
             });
             scope.spawn(|| assert_output_contains(self.run_client_command(&["log"]), "\"quick\""));
-            scope.spawn(|| web.get(self.leader, "/keys/log").expect_status(200));
-            scope.spawn(|| web.get(1, "/keys/log?consistency=linearizable").expect_status(200));
+            scope.spawn(|| web.get(self.leader, "/keys/log?consistency=local").expect_status(200));
+            scope.spawn(|| web.get(1, "/keys/log").expect_status(200));
             let status = self.run_client_command(&["status"]);
             assert!(status.status.success() && !utf8(&status.stdout).contains("down"), "{status:?}");
         });
