@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use super::nodes::{BuiltinNodes, NodeControl};
 use super::pool::{Pool, WriterPool};
+use super::read_limit::ReadLimit;
 use super::recent_write::RecentWrite;
 use super::restart::Restarter;
 use super::write_order::WriteOrder;
@@ -48,6 +49,8 @@ pub struct Gateway {
     /// Idle connections for reads. Each connection targets either a specific node or the leader. The "page" in
     /// `PageReader` is one part of a long list, not the web page.
     pub readers: Pool<PageReader>,
+    /// Limits the number of linearizable reads that run at a time.
+    pub read_limit: ReadLimit,
 
     /// Executes the actions of the page's buttons.
     pub nodes: Box<dyn NodeControl>,
@@ -83,6 +86,7 @@ impl Gateway {
             write_order: WriteOrder::default(),
             recent_write: RecentWrite::default(),
             readers: Pool::default(),
+            read_limit: ReadLimit::default(),
             append_queue: Mutex::default(),
             split_vote_lock: Mutex::default(),
         }

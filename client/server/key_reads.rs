@@ -16,6 +16,7 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::{Answer, Freshness, NodeStatus};
 
 use super::gateway::Gateway;
+use super::read_limit::MAX_RUNNING_READS;
 use super::response::{error_response, json_response, node_down_response, retry_later_response};
 use crate::net::pages::{CHANGING_LIST_HELP, PageReader, ResponsePage};
 use crate::terminal::output::Failure;
@@ -34,12 +35,30 @@ pub fn get_list(gateway: &Gateway, target: Target, key: &str) -> Result<Response
     if key.len() > MAX_KEY_BYTES {
         return Err(error_response(400, format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
     }
-    read_and_respond(gateway, target, |reader| reader.read_list(&key.into(), MAX_RESPONSE_BYTES))
+    read_within_limit(gateway, target, |reader| reader.read_list(&key.into(), MAX_RESPONSE_BYTES))
 }
 
 /// Handles `GET /keys`.
 pub fn list_keys(gateway: &Gateway, target: Target) -> Result<Response, Response> {
-    read_and_respond(gateway, target, |reader| reader.read_keys(MAX_RESPONSE_BYTES).map(Some))
+    read_within_limit(gateway, target, |reader| reader.read_keys(MAX_RESPONSE_BYTES).map(Some))
+}
+
+/// Calls [`read_and_respond`]. A linearizable read first waits for its turn.
+fn read_within_limit(
+    gateway: &Gateway,
+    target: Target,
+    fetch_list: impl FnOnce(&mut PageReader) -> Result<Option<ResponsePage>, Failure>,
+) -> Result<Response, Response> {
+    let read = || read_and_respond(gateway, target, fetch_list);
+    if target != Target::Leader {
+        return read();
+    }
+
+    let Some(result) = gateway.read_limit.run(read) else {
+        let reason = format!("{MAX_RUNNING_READS} other reads are waiting for the leader; help: try again later");
+        return Err(failed_linearizable_read_response(&reason));
+    };
+    result
 }
 
 /// `fetch_list` reads the pages of the list, and joins them into one. It stops early once they exceed

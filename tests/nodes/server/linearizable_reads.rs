@@ -1,5 +1,7 @@
 //! Tests that a read without a query is linearizable, and what it answers if there is no majority.
 
+use raft_lab::http::MAX_CONNECTIONS;
+
 use super::*;
 
 const LOCAL_READ_HINT: &str = "Without a majority, ?consistency=local reads this node's copy, which may be stale";
@@ -59,4 +61,30 @@ fn plain_read_without_majority_times_out_and_names_local_read() {
 
     let patient_web = WebServer::start(&cluster, &[]);
     assert_eq!(patient_web.get(leader, "/keys/log?consistency=local").expect_status(200).body, "[\"grüße\"]\n");
+}
+
+#[test]
+fn reads_that_wait_for_majority_leave_connections_for_other_requests() {
+    let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
+    let leader = cluster.wait_for_leader();
+    cluster.append("grüße");
+    for follower in cluster.other_nodes(leader) {
+        cluster.kill(follower);
+    }
+    let web = WebServer::start(&cluster, &["--timeout", "600"]);
+
+    let send_read = || {
+        let mut stream = TcpStream::connect(web.address(1)).unwrap();
+        stream.write_all(b"GET /keys/a HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+        stream
+    };
+    let _waiting_reads: Vec<TcpStream> = (0..MAX_CONNECTIONS).map(|_| send_read()).collect();
+
+    // A busy machine can delay the rejection of the surplus reads.
+    wait_until("the page is served", || web.get(1, "/").status, |status| *status == 200);
+    web.get(leader, "/admin/status").expect_status(200);
+    web.get(leader, "/keys?consistency=local").expect_status(200);
+
+    let error = web.get(1, "/keys/a").expect_status(503).error();
+    assert!(error.starts_with("64 other reads are waiting") && error.ends_with(LOCAL_READ_HINT), "{error}");
 }
