@@ -155,7 +155,7 @@ fn node_listens_only_on_its_own_address() {
 /// No machine has the address 192.0.2.1 (RFC 5737). The data directory is a file, so the node exits in any case.
 #[test]
 fn address_of_another_machine_suggests_listen() {
-    let output = run_node(&["1", "--peers", "1=192.0.2.1:1234"], &[]);
+    let output = run_node(&["1", "--listen", "192.0.2.1:1234", "--data-dir", &binary_path("node")], &[]);
     assert_failure(
         &output,
         1,
