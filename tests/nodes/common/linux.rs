@@ -59,3 +59,23 @@ pub fn proc_status_value(cluster: &TestCluster, node: usize, field: &str) -> u64
     let number = after_colon.and_then(|text| text.split_whitespace().next()?.parse().ok());
     number.unwrap_or_else(|| cluster.fail(&format!("no {field} in the /proc status of node {node}")))
 }
+
+/// Raises this process's limit on open files. Fails the test if the limit is still too low for `connection_count`
+/// connections. Runs `prlimit` from util-linux, because the standard library cannot set the limit.
+pub fn require_open_files(connection_count: usize) {
+    let read_limits = || {
+        let limits_text = fs::read_to_string("/proc/self/limits").unwrap_or_default();
+        let line =
+            limits_text.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap_or_default().to_string();
+        let mut numbers = line.split_whitespace().map_while(|number| number.parse::<usize>().ok());
+        (numbers.next().unwrap_or(256), numbers.next().unwrap_or(256))
+    };
+    let (soft, hard) = read_limits();
+    if soft < hard {
+        let pid = std::process::id().to_string();
+        let _ = Command::new("prlimit").args(["--pid", &pid, &format!("--nofile={hard}:{hard}")]).status();
+    }
+    // Reserve 2,000 files for the other tests that run in this process.
+    let needed = connection_count + 2000;
+    assert!(read_limits().0 >= needed, "this test needs prlimit, and `ulimit -Hn` of at least {needed}");
+}

@@ -52,7 +52,7 @@ pub use connection::{Connection, while_sending_slowly};
 pub use kill_on_drop::KillOnDrop;
 use late_lines::{collect_lines, line_delay_from_env};
 #[cfg(target_os = "linux")]
-pub use linux::{preload_library, proc_status_value, with_resource_limit};
+pub use linux::{preload_library, proc_status_value, require_open_files, with_resource_limit};
 pub use ports::{find_free_port_range, free_port};
 pub use programs::{
     binary_path, clean_command, copy_program, replace_program, shorten_client_path, temp_dir_env, unescape_paths,

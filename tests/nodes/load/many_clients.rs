@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::common::{
     Connection, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, as_user, chown_all, client_harness, copy_program,
-    proc_status_value, replace_program, unprivileged_user, with_resource_limit,
+    proc_status_value, replace_program, require_open_files, unprivileged_user, with_resource_limit,
 };
 use crate::node::lab_client::{SET_5_CALL, read_rpc_response};
 
@@ -229,26 +229,6 @@ fn leader_stays_responsive_with_many_list_readers() {
     // Allow a whole second, because other tests load the machine at the same time.
     assert!(median < Duration::from_secs(1), "{median:?}");
     cluster.assert_no_violations();
-}
-
-/// Raises this process's limit on open files. Fails the test if the limit is still too low for `connection_count`
-/// connections. Runs `prlimit` from util-linux, because the standard library cannot set the limit.
-fn require_open_files(connection_count: usize) {
-    let read_limits = || {
-        let limits_text = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-        let line =
-            limits_text.lines().find_map(|line| line.strip_prefix("Max open files")).unwrap_or_default().to_string();
-        let mut numbers = line.split_whitespace().map_while(|number| number.parse::<usize>().ok());
-        (numbers.next().unwrap_or(256), numbers.next().unwrap_or(256))
-    };
-    let (soft, hard) = read_limits();
-    if soft < hard {
-        let pid = std::process::id().to_string();
-        let _ = Command::new("prlimit").args(["--pid", &pid, &format!("--nofile={hard}:{hard}")]).status();
-    }
-    // Reserve 2,000 files for the other tests that run in this process.
-    let needed = connection_count + 2000;
-    assert!(read_limits().0 >= needed, "this test needs prlimit, and `ulimit -Hn` of at least {needed}");
 }
 
 /// Returns the memory that idle connections may use. Each has a thread, whose stack takes whole pages. A page has 4 KiB

@@ -1,7 +1,5 @@
 //! Tests that a read without a query is linearizable, and what it answers if there is no majority.
 
-use raft_lab::http::MAX_CONNECTIONS;
-
 use super::*;
 
 const LOCAL_READ_HINT: &str = "Without a majority, ?consistency=local reads this node's copy, which may be stale";
@@ -64,7 +62,12 @@ fn plain_read_without_majority_times_out_and_names_local_read() {
 }
 
 #[test]
+#[cfg(target_os = "linux")] // prlimit
+#[ignore = "needs prlimit"]
 fn reads_that_wait_for_majority_leave_connections_for_other_requests() {
+    use raft_lab::http::MAX_CONNECTIONS;
+
+    crate::common::require_open_files(MAX_CONNECTIONS);
     let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
     let leader = cluster.wait_for_leader();
     cluster.append("grüße");
