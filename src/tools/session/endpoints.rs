@@ -48,8 +48,11 @@ pub struct Endpoint<C> {
     pub address: String,
     /// The node that has replied at this address. The user's list need not be ordered by node id.
     pub node: Option<NodeId>,
-    /// The cluster id in the last reply from this address. It is kept while the node is stopped.
+    /// The cluster id in the last reply from this address. It is kept while the node is stopped, unless that cluster
+    /// has been replaced.
     pub cluster: Option<ClusterId>,
+    /// The last id that any reply from this address had. A node of a new cluster replies without an id at first.
+    last_known_cluster: Option<ClusterId>,
 
     // What is known from probes.
     latest_probe: ProbeResult<C>,
@@ -91,6 +94,7 @@ impl<C> Endpoint<C> {
             address: address.to_string(),
             node: None,
             cluster: None,
+            last_known_cluster: None,
             latest_probe: ProbeResult::Unknown,
             probe_schedule: ProbeSchedule::default(),
             problem: None,
@@ -145,6 +149,7 @@ impl<C> Endpoint<C> {
         let NodeStatus { node, cluster, leader, role, term, .. } = probed.status;
         self.node = Some(node);
         self.cluster = cluster;
+        self.last_known_cluster = cluster.or(self.last_known_cluster);
 
         // The node has answered the probe, but it cannot serve a request that needs the leader. If that request times
         // out, the user sees this text.
@@ -249,11 +254,25 @@ impl<C> Endpoints<C> {
         match result {
             Ok(probed) => {
                 self.cluster_size = probed.status.size;
+                let old_cluster = endpoint.last_known_cluster;
                 endpoint.record_success(probed);
+                if old_cluster != endpoint.last_known_cluster {
+                    self.forget_replaced_cluster(old_cluster);
+                }
             }
             Err(error) => endpoint.record_failure(error),
         }
         Some(probe.endpoint)
+    }
+
+    /// If the id at an address changes, a new cluster has replaced the old one there. The old id of a node that has not
+    /// replied since then must not count as a second cluster.
+    fn forget_replaced_cluster(&mut self, old_cluster: Option<ClusterId>) {
+        for endpoint in &mut self.all {
+            if endpoint.cluster == old_cluster && endpoint.status().is_none() {
+                endpoint.cluster = None;
+            }
+        }
     }
 
     /// Removes the probe result of the endpoint at `index`. If the probe succeeded, returns it with its connection.

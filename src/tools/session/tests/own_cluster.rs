@@ -97,14 +97,55 @@ fn client_follows_a_new_cluster_at_the_same_addresses() {
 
     // node_3 stays stopped, and node_2 learns the new id a little later than its leader.
     client.nodes = vec![in_cluster(3, node(1, 1, 1)), node(2, 1, 1), Node::Down];
-    client.now += Duration::from_millis(150);
+    assert_eq!(client.run_until_sent().0.as_deref(), Some("a:1"));
+}
+
+#[test]
+fn client_waits_for_the_id_that_completes_a_majority() {
+    let mut client = Client::for_write([own(1, 1, 1), node(2, 1, 1), foreign(3)]);
     while let Step::Probe(probe) = client.route.next(client.now, &mut client.operation) {
         client.probe(probe);
     }
     assert!(matches!(client.route.next(client.now, &mut client.operation), Step::Wait(_)));
 
-    client.nodes[1] = in_cluster(3, node(2, 1, 1));
+    client.nodes[1] = own(2, 1, 1);
     assert_eq!(client.run_until_sent(), sent_to("a:1", 150));
+}
+
+#[test]
+fn stopped_node_of_a_replaced_cluster_is_no_second_cluster() {
+    for sees_first_election in [false, true] {
+        let request = Request::Append { session: None, text: "ü".into() };
+        let mut client = Client::new("a:1,a:2", Target::Leader, request, [own(1, 1, 1), own(2, 1, 1)]);
+        assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
+        client.route.disconnect(client.now, "closed".into());
+
+        if sees_first_election {
+            let Node::Up { mut status, syncing } = node(1, 3, 1) else { unreachable!() };
+            status.leader = None;
+            client.nodes = vec![Node::Up { status, syncing }, Node::Down];
+            assert_eq!(client.run_until_sent().0, None);
+            client.route.begin(client.now);
+        }
+
+        client.nodes = vec![in_cluster(3, node(1, 1, 1)), Node::Down];
+        assert_eq!(client.run_until_sent().0.as_deref(), Some("a:1"), "{sees_first_election}");
+    }
+}
+
+#[test]
+fn replacement_of_the_own_cluster_does_not_admit_the_foreign_one() {
+    let mut client = Client::for_write([own(1, 1, 1), own(2, 1, 1), foreign(3)]);
+    assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
+    client.route.disconnect(client.now, "closed".into());
+
+    for first_node in [node(1, 1, 1), in_cluster(3, node(1, 1, 1))] {
+        client.nodes = vec![first_node, Node::Down, foreign(3)];
+        client.route.begin(client.now);
+
+        assert_eq!(client.run_until_sent().0, None);
+        assert!(client.route.is_blocked_by_other_cluster());
+    }
 }
 
 #[test]
