@@ -309,14 +309,10 @@ impl FromStr for Event {
 }
 
 impl Event {
-    /// A lenient `from_str`: also accepts a line whose padding was collapsed, for example by a web page or an email
-    /// client.
+    /// A lenient `from_str`, for a line whose spacing a web page or a mail program may have changed. Outside of quoted
+    /// strings, any run of whitespace counts as one space.
     pub fn read(line: &str) -> Option<Event> {
-        if let Ok(event) = line.parse() {
-            return Some(event);
-        }
-
-        // Restore the padding, and try again.
+        // Do not try `from_str` first. With one extra space, it may take a line's fields for free text, and lose them.
         let collapsed = collapse_whitespace(line);
         let columns: Vec<&str> = collapsed.splitn(6, ' ').collect();
         let [time, node, term, role, topic, text] = columns[..] else { return None };

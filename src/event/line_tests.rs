@@ -107,6 +107,20 @@ fn lines_round_trip_and_are_canonical() {
 
 /// The parser tries the rows of the format table from top to bottom. A row that accepts any text would therefore shadow
 /// the later rows of the same event type.
+/// A line's mark stays valid if a space is added outside of its strings, so the line must keep its meaning.
+#[test]
+fn extra_space_does_not_change_an_event() {
+    for line in SAMPLE.lines().filter(|line| !line.is_empty()) {
+        let event: Event = line.parse().unwrap();
+        let before_strings = line.split('"').next().unwrap_or_default();
+
+        for (offset, _) in before_strings.match_indices(' ') {
+            let padded = format!("{} {}", &line[..offset], &line[offset..]);
+            assert_eq!(Event::read(&padded).as_ref(), Some(&event), "{padded}");
+        }
+    }
+}
+
 #[test]
 fn every_table_row_is_reachable() {
     let row_of = |line: &str| {

@@ -15,7 +15,9 @@
 mod transformations;
 
 use self::Expected::{NoViolation, Verified};
-use self::transformations::{TRANSFORMATIONS, Transformation, join_lines, node_name, strip_compose_prefix};
+use self::transformations::{
+    TRANSFORMATIONS, Transformation, join_lines, node_name, strip_compose_prefix, wrap_at_spaces,
+};
 use super::released::format_as_old_release;
 use crate::event::Event;
 use crate::event::mark::Mark;
@@ -91,6 +93,32 @@ fn check_transformation(run_indexes: &[usize], transformation: Transformation, r
         assert!(runs.len() == run_indexes.len(), "{label}: found {} runs", runs.len());
         let parsed_line_count: usize = runs.iter().map(|logs| logs.lines.len()).sum();
         assert!(parsed_line_count == lines.len(), "{label}: parsed {parsed_line_count} of {} lines", lines.len());
+    }
+}
+
+/// The mark does not cover the number of spaces, so a line must mean the same with any number of them. The run has a
+/// restart with a snapshot, an installed snapshot, and a string that is wrapped several times.
+#[test]
+fn run_that_is_wrapped_at_spaces_has_the_same_events() {
+    let story = format!(
+        "lab 3; timer 1; deliver; append 1 \"{}\"; deliver; timer 1; deliver; snapshot 2; crash 2; \
+         append 1 \"SET 5\"; run 3s; snapshot 1; restart 2; run 3s",
+        "Grüße aus  Köln, ".repeat(10)
+    );
+    let played = crate::play::story(&story.replace("; ", "\n"));
+    let output: String = played.lines.iter().map(|line| format!("node_1  | {}\n", line.text)).collect();
+    assert!(output.contains(", snapshot through ") && output.contains(" installed through "), "{output}");
+
+    let events_in = |text: String| {
+        let runs = assert_result(&[text], Verified, "wrapped");
+        Vec::from_iter(runs[0].lines.iter().map(|line| line.event.clone()))
+    };
+    let lines: Vec<&str> = output.lines().collect();
+    let expected = events_in(join_lines(&lines));
+    for width in 50..100 {
+        for line_break in ["\n", " \r\n"] {
+            assert_eq!(events_in(wrap_at_spaces(&lines, width, line_break)), expected, "width {width}");
+        }
     }
 }
 

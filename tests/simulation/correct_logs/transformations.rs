@@ -28,7 +28,7 @@ type Transform = fn(&[&str], &mut Random) -> Files;
 /// checker must still verify every property. With `NoViolation`, it only must not report a violation.
 pub type Transformation = (&'static str, Expected, Transform);
 
-pub const TRANSFORMATIONS: [Transformation; 42] = [
+pub const TRANSFORMATIONS: [Transformation; 43] = [
     // Lines are repeated, reordered or spread over files.
     ("unchanged", Verified, |lines, _| vec![join_lines(lines)]),
     ("cat twice", Verified, |lines, _| vec![join_lines(&[lines, lines].concat())]),
@@ -46,6 +46,7 @@ pub const TRANSFORMATIONS: [Transformation; 42] = [
     ("wrapped, with trailing spaces", Verified, |lines, rng| {
         vec![wrap_lines(lines, random_width(rng), TrailingSpaces::Keep)]
     }),
+    ("wrapped at spaces", Verified, |lines, rng| vec![wrap_at_spaces(lines, random_width(rng), "\n")]),
     ("spaces collapsed", Verified, |lines, _| {
         map_lines(lines, |line| line.split_whitespace().collect::<Vec<_>>().join(" "))
     }),
@@ -200,6 +201,29 @@ fn wrap_lines(lines: &[&str], width: usize, trailing_spaces: TrailingSpaces) -> 
             }
             text.push('\n');
         }
+    }
+    text
+}
+
+/// Wraps the lines like a mail program, which replaces a space with `line_break`.
+pub fn wrap_at_spaces(lines: &[&str], width: usize, line_break: &str) -> String {
+    let mut text = String::new();
+    for line in lines {
+        let mut column = 0;
+        for (index, word) in line.split(' ').enumerate() {
+            let word_width = word.chars().count();
+            if index > 0 && column + 1 + word_width > width {
+                text.push_str(line_break);
+                column = 0;
+            } else if index > 0 {
+                text.push(' ');
+                column += 1;
+            }
+
+            text.push_str(word);
+            column += word_width;
+        }
+        text.push('\n');
     }
     text
 }

@@ -1,4 +1,4 @@
-//! Rejoins a log line that a terminal has wrapped into several *fragments*, such as these two:
+//! Rejoins a log line that a terminal or a mail program has wrapped into several *fragments*, such as these two:
 //!
 //! ```text
 //! 07:51:51.107 node_1 t1  FOLLOWER  HEARTBEAT  received fr
@@ -53,16 +53,7 @@ impl PendingLine {
             return texts;
         }
 
-        // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width.
-        // That is unknown, so try three estimates: the widest fragment, the same if it has lost one space, and the
-        // widest line of the file. A line that was not wrapped gets no padding, so one attempt is enough.
-        let max_fragment_width = leading.iter().map(|fragment| fragment.width).max().unwrap_or(0);
-        let estimates = [max_fragment_width, max_fragment_width + 1, max_line_width];
-        let attempt_count = if leading.is_empty() { 1 } else { estimates.len() };
-
-        for &terminal_width in &estimates[..attempt_count] {
-            let joined = join_fragments(leading, last, terminal_width);
-
+        for joined in possible_joins(leading, last, max_line_width) {
             // An editor or a shell may have changed characters. Each repair is `None` if it finds nothing to undo.
             let with_ascii_punctuation = normalize_punctuation(&joined);
             let with_ellipses = restore_ellipses(&joined);
@@ -88,8 +79,30 @@ fn may_complete_mark(fragment: &Fragment) -> bool {
     }
 }
 
+/// Joins the fragments in each way that may restore the spaces at the line breaks.
+fn possible_joins(leading: &[Fragment], last: &Fragment, max_line_width: usize) -> Vec<String> {
+    let Some(max_fragment_width) = leading.iter().map(|fragment| fragment.width).max() else {
+        // The line was not wrapped.
+        return vec![last.text.clone()];
+    };
+
+    // Copying from a terminal drops each fragment's trailing spaces. Restore them by padding to the terminal width.
+    // That is unknown, so try three estimates: the widest fragment, the same if it has lost one space, and the widest
+    // line of the file.
+    let mut joins = Vec::new();
+    for terminal_width in [max_fragment_width, max_fragment_width + 1, max_line_width] {
+        joins.push(join_with_padding(leading, last, terminal_width));
+    }
+
+    // A mail program breaks a line at a space. It drops that space, or keeps it at the end of the fragment.
+    let texts: Vec<&str> = leading.iter().chain([last]).map(|fragment| fragment.text.as_str()).collect();
+    joins.push(texts.join(" "));
+    joins.push(texts.concat());
+    joins
+}
+
 /// Joins the fragments, padding all but the last with spaces to `terminal_width`.
-fn join_fragments(leading: &[Fragment], last: &Fragment, terminal_width: usize) -> String {
+fn join_with_padding(leading: &[Fragment], last: &Fragment, terminal_width: usize) -> String {
     let mut text = String::new();
     for fragment in leading {
         let padding = terminal_width.saturating_sub(fragment.width).min(MAX_LINE_BYTES);
