@@ -58,6 +58,18 @@ fn leader_without_a_commit_is_found_after_a_term_with_two_leaders() {
     );
 }
 
+/// The value is a backslash and five letters and braces. It only looks like the escape of a soft hyphen.
+#[test]
+fn leader_without_a_commit_is_found_after_a_backslash_in_a_key_write() {
+    assert_violation(
+        r#"lab 3 pre-vote=off bug=6; timer 1; deliver 1->2; duplicate 2->1; deliver 2->1.1; timer 3; timer 3
+           deliver 3->1.2; timer 1; deliver 2->1.1; timer 3; deliver 3->2.3; deliver 2->3; deliver 3->2.3; deliver 2->3
+           timer 2; put 1 "k" "\\u{ad}"; deliver 2->1.1; timer 1; deliver 1->3; deliver 3->1
+           see judge: leader-completeness"#,
+        "lacks the committed entry",
+    );
+}
+
 /// node_1 commits "a" at index 2. node_2 commits "b" there, in a line that shows only the indexes 1 and 3.
 #[test]
 fn conflicting_commit_is_found_inside_a_span() {
