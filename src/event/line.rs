@@ -13,13 +13,14 @@
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
+use super::quotes;
 use super::start::{parse_start, write_start};
 use super::template::{
     TemplateField, consume_literal, consume_one_of, consume_value, parse_element, parse_template, template_fields,
     write_element,
 };
 use crate::event::{Event, EventKind, PeerState, Reason, Source};
-use crate::text::{Strings, TextError, TimeOfDay, hex, shorten};
+use crate::text::{TextError, TimeOfDay, hex, shorten};
 use crate::types::{DiskId, EntryId, NodeId, Role, Term};
 
 /// The column widths, in characters. The columns stay aligned up to term 99.
@@ -324,7 +325,7 @@ impl Event {
 /// Collapses each run of whitespace to one space, except in quoted strings. Drops whitespace at the end.
 fn collapse_whitespace(line: &str) -> String {
     let mut collapsed = String::with_capacity(line.len());
-    let mut quote_scanner = Strings::default();
+    let mut quote_scanner = quotes::scanner_for(line);
     let mut in_string = false;
     let mut is_space_pending = false;
 

@@ -17,6 +17,7 @@
 use std::fmt;
 use std::ops::Range;
 
+use super::quotes;
 use crate::text::checksum::crc32;
 use crate::text::{Strings, number, push_number};
 
@@ -84,7 +85,7 @@ impl Mark {
     /// Returns the offset just after the first mark in `text`, ignoring `#` in quoted strings. Used to split lines that
     /// have lost the newlines between them.
     pub fn end(text: &[u8]) -> Option<usize> {
-        let mut quote_scanner = Strings::default();
+        let mut quote_scanner = quotes::scanner_for(text);
         for (at, &byte) in text.iter().enumerate() {
             let in_string = quote_scanner.step(byte);
             if in_string || byte != b'#' {
@@ -186,6 +187,7 @@ fn checksum(number: u64, line: &str) -> u32 {
 fn find_quoted_string(text: &str) -> Option<Range<usize>> {
     let start = text.find('"')?;
 
+    // The marks in saved output were computed with this scanner, also for free text.
     let mut quote_scanner = Strings::default();
     for (offset, byte) in text[start..].bytes().enumerate() {
         let in_string = quote_scanner.step(byte);

@@ -27,6 +27,8 @@ pub mod notice;
 pub mod order;
 #[doc(hidden)]
 pub mod paint;
+#[doc(hidden)]
+pub mod quotes;
 mod reason;
 pub(crate) mod repeats;
 mod settings;

@@ -3,7 +3,8 @@
 //! The page contains the lines twice: as JSON, from which its script draws the diagram, and as plain text for browsers
 //! without JavaScript. A row of the table is *visible* unless `--from`, `--to` or `--no-heartbeats` hides it.
 
-use raft_lab::text::{Strings, plain};
+use raft_lab::event::quotes;
+use raft_lab::text::plain;
 use raft_lab::verify::logs::{Logs, check_properties};
 
 use super::table::{Row, Table};
@@ -139,7 +140,7 @@ fn lines_as_html(table: &Table) -> String {
 /// Appends `line`, and wraps each quoted string in `<bdi>`, so that right-to-left text does not reorder the rest of the
 /// line. For example, `COMMIT 2@1 "a"` becomes `COMMIT 2@1 <bdi>"a"</bdi>`.
 fn push_with_isolated_strings(html: &mut String, line: &str) {
-    let mut quote_tracker = Strings::default();
+    let mut quote_tracker = quotes::scanner_for(line);
     let mut was_in_string = false;
 
     for c in line.chars() {

@@ -12,6 +12,7 @@
 //!    If the failure came from the way the output was saved, add a row to `correct_logs/transformations.rs` instead.
 //! 2. Check that `cargo test --lib correct_logs -- --include-ignored` fails, and then fix `src/tools/verify`.
 
+mod strings;
 mod transformations;
 
 use self::Expected::{NoViolation, Verified};

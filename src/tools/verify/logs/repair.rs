@@ -2,7 +2,7 @@
 //!
 //! A repair is a guess. The line counts as intact only if the checksum at its end then matches.
 
-use crate::text::Strings;
+use crate::event::quotes;
 
 const NON_BREAKING_SPACE: char = '\u{a0}';
 
@@ -34,7 +34,7 @@ pub fn restore_ellipses(text: &str) -> Option<String> {
     }
 
     let mut restored = String::with_capacity(text.len());
-    let mut quote_scanner = Strings::default();
+    let mut quote_scanner = quotes::scanner_for(text);
     let mut chars = text.chars().peekable();
     while let Some(c) = chars.next() {
         let is_quoted = quote_scanner.step(c);

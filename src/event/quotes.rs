@@ -1,0 +1,23 @@
+//! Finds the quoted strings in a log line. How they are escaped depends on the line's topic. Here the string is `a\`:
+//!
+//! ```text
+//! APPEND     2@1 "a\\" from client
+//! CLIENT     append "a\\\" redirected to node_1
+//! ```
+//!
+//! The second line has free text, which is escaped once more as a whole.
+
+use crate::text::Strings;
+
+/// The topics whose free text can quote a string of a client or a peer.
+const FREE_TEXT_TOPICS: [&str; 3] = ["CLIENT", "ERROR", "PEER"];
+
+/// Returns the scanner for the log line at the start of `text`. That line may have a prefix, and others may follow it.
+pub fn scanner_for(text: impl AsRef<[u8]>) -> Strings {
+    // The topic precedes the line's first string, and its mark.
+    let head = text.as_ref().split(|byte| matches!(byte, b'"' | b'#')).next().unwrap_or_default();
+    let head = String::from_utf8_lossy(head);
+
+    let has_free_text = FREE_TEXT_TOPICS.iter().any(|topic| head.contains(topic));
+    if has_free_text { Strings::in_free_text() } else { Strings::default() }
+}
