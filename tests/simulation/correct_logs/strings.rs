@@ -86,3 +86,22 @@ fn intact_lines_are_read_as_printed() {
         }
     }
 }
+
+/// The reader tries whether an editor has replaced `'` with `’`. For an intact line, that guess yields a random process
+/// ID. In a run with many processes, it sometimes yields the ID of one of them.
+#[test]
+fn typographic_quotes_do_not_damage_the_lines_of_another_process() {
+    let mut lines = Vec::new();
+    for process in 0..200 {
+        let mut events = vec![START.parse::<Event>().unwrap()];
+        events[0].at += Duration::from_secs(process);
+        for number in 0..30 {
+            let fact = EventKind::Client { text: format!("append \"it’s {number}\" {}", NotLeader::NoLeader) };
+            events.push(Event { fact, ..events[0] });
+        }
+        lines.extend(with_marks(&events));
+    }
+
+    let logs = read(lines.join("\n"));
+    assert_eq!((logs.holes, logs.lines.len()), (vec![], lines.len()));
+}

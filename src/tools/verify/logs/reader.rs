@@ -25,7 +25,7 @@ use super::strip::{contains_second_line, find_embedded_start, is_from_lab_contai
 use super::wrapped::{Fragment, MAX_LINE_BYTES, PendingLine};
 use super::{processes, runs};
 use crate::event::Event;
-use crate::event::mark::Mark;
+use crate::event::mark::{Mark, RunId};
 use crate::text::utf16::Utf8;
 use crate::types::NodeId;
 
@@ -74,6 +74,8 @@ pub struct LogReader {
     skipped_before_last_line: usize,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
     unmarked_hashes: HashSet<u64>,
+    /// The processes whose intact START line has been read.
+    started_processes: HashSet<(NodeId, RunId)>,
 
     // What was wrong with the input, for the report.
     /// The number of skipped lines that did not come from a node.
@@ -316,13 +318,30 @@ impl LogReader {
 
         let PendingLine { place, is_from_lab_container, .. } = *pending;
         self.pending = None;
-        for candidate in candidates {
+        for candidate in self.drop_wrong_guesses(candidates) {
             if is_from_lab_container {
                 self.lab_container_lines.push((place, candidate));
             } else {
                 self.parse_marked(place, &candidate);
             }
         }
+    }
+
+    /// Returns the first candidate with a valid mark, or all of them if that is not known yet. A wrong guess yields a
+    /// random process ID. If it were kept, it could pass for a line of that process.
+    fn drop_wrong_guesses(&self, mut candidates: Vec<String>) -> Vec<String> {
+        if candidates.len() > 1
+            && let Some(index) = candidates.iter().position(|text| self.is_line_of_started_process(text))
+        {
+            return vec![candidates.swap_remove(index)];
+        }
+        candidates
+    }
+
+    fn is_line_of_started_process(&self, line: &str) -> bool {
+        let Some(node) = parse_line_head(line) else { return false };
+        let Some((text, mark)) = Mark::split(line) else { return false };
+        self.started_processes.contains(&(node, mark.run_id(text))) && Event::read(text).is_some()
     }
 
     /// Stops waiting for a mark: parses the pending line's first fragment as unmarked, and skips the other fragments.
@@ -345,6 +364,9 @@ impl LogReader {
         let Some(node) = parse_line_head(line) else { return };
         let Some((text, mark)) = Mark::split(line) else { return };
         let mark_info = MarkInfo::new(text, mark);
+        if mark_info.is_start {
+            self.started_processes.insert((node, mark_info.process_id));
+        }
 
         // Outside quoted strings, the checksum ignores repeated spaces, so two candidates can have the same
         // `mark_info`. Keep one of them: the previous candidate if it is a valid event, and otherwise this one.
