@@ -14,6 +14,10 @@ use std::collections::HashMap;
 
 use crate::types::{EntryId, Index};
 
+/// The maximum number of steps in one search. The jumps keep a search far below it, unless many prefixes were inserted
+/// before their parents, and so have no jumps. A prefix that is further away counts as unknown.
+const MAX_STEPS: usize = 200;
+
 /// Identifies a log from its beginning through the entry `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Prefix {
@@ -65,7 +69,11 @@ impl PrefixTree {
     /// Returns the part of `log` through `index`. Returns `None` if `log` is shorter, or if no line has shown that
     /// part.
     pub fn prefix_through(&self, log: Prefix, index: Index) -> Option<Prefix> {
-        let prefix = self.path_towards(log, index).last()?;
+        if index == 0 {
+            return Some(Prefix::EMPTY);
+        }
+
+        let prefix = self.path_towards(log, index).take(MAX_STEPS).last()?;
         if prefix.last.index == index { Some(prefix) } else { None }
     }
 
@@ -91,6 +99,7 @@ impl PrefixTree {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_util::{assert_linear_time, cpu_time};
 
     /// Returns a prefix of term 1. The checksum stands for the branch of the tree.
     fn prefix(index: Index, branch: u32) -> Prefix {
@@ -125,11 +134,30 @@ mod tests {
         }
 
         let log = prefix(length, 1);
-        for index in 0..=length {
+        for index in 1..=length {
             assert_eq!(tree.prefix_through(log, index), Some(prefix(index, 1)));
 
             let steps = tree.path_towards(log, index).count() as u32;
             assert!(steps <= 3 * length.ilog2(), "{steps} steps to index {index}");
         }
+    }
+
+    /// A node that is killed between a sync and its log line restarts with a prefix whose parent is not known yet.
+    #[test]
+    fn time_is_linear_if_prefixes_are_inserted_before_their_parents() {
+        assert_linear_time(|size| {
+            let length = 250 * size as u64;
+            let mut tree = PrefixTree::default();
+            for index in (1..=length).rev() {
+                tree.insert(prefix(index, 1), prefix(index - 1, 1));
+            }
+
+            let started = cpu_time();
+            for index in 1..=length / 10 {
+                assert_ne!(tree.starts_with(prefix(length, 1), prefix(index, 1)), Some(false));
+                assert_eq!(tree.prefix_through(prefix(length, 1), 0), Some(Prefix::EMPTY));
+            }
+            cpu_time() - started
+        });
     }
 }
