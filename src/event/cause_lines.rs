@@ -38,6 +38,7 @@ impl CauseLines {
         }
 
         for lines in cause_lines.with_entries.values_mut() {
+            lines.shrink_to_fit();
             lines.sort_by_key(|line| line.last_index);
         }
         cause_lines

@@ -25,6 +25,9 @@ pub fn sort<T>(lines: &mut [T], event_of: impl Fn(&T) -> Option<&Event>) {
         let Some(event) = event_of(line) else { return };
         events_by_node.entry(event.node).or_default().push(event);
     }
+    for events in events_by_node.values_mut() {
+        events.shrink_to_fit();
+    }
     let (nodes, streams): (Vec<NodeId>, Vec<Vec<&Event>>) = events_by_node.into_iter().unzip();
 
     let indexes_by_stream = merge_causally(&streams).into_iter().map(Vec::into_iter);

@@ -23,18 +23,19 @@ pub fn summarize(logs: &Logs) -> Vec<String> {
 }
 
 /// Keeps the first `max_len` items, and replaces any further ones with a single item like `and 3 more`.
-pub fn shorten_list(mut items: Vec<String>, max_len: usize) -> Vec<String> {
-    if items.len() > max_len {
-        let omitted_count = items.len() - max_len;
-        items.truncate(max_len);
-        items.push(format!("and {omitted_count} more"));
+pub fn shorten_list(mut items: impl Iterator<Item = String>, max_len: usize) -> Vec<String> {
+    let mut list: Vec<String> = items.by_ref().take(max_len).collect();
+
+    let omitted_count = items.count();
+    if omitted_count > 0 {
+        list.push(format!("and {omitted_count} more"));
     }
-    items
+    list
 }
 
 /// Describes each hole that is worth reporting.
-pub fn describe_all(logs: &Logs) -> Vec<String> {
-    logs.holes.iter().filter_map(|hole| describe(logs, hole)).collect()
+pub fn describe_all(logs: &Logs) -> impl Iterator<Item = String> {
+    logs.holes.iter().filter_map(|hole| describe(logs, hole))
 }
 
 fn describe(logs: &Logs, hole: &Hole) -> Option<String> {

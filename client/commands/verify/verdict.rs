@@ -76,8 +76,7 @@ pub fn judge_run(logs: &Logs, results: &Verdicts) -> OverallVerdict {
 
     let missing_evidence = list_missing_evidence(logs, results);
     if !missing_evidence.is_empty() {
-        let reasons = holes::shorten_list(missing_evidence, MAX_LISTED_REASONS);
-        let explanation = format!("no violation found, but {}", reasons.join("; "));
+        let explanation = format!("no violation found, but {}", missing_evidence.join("; "));
         return OverallVerdict { outcome: Outcome::Incomplete, explanation };
     }
 
@@ -105,7 +104,7 @@ fn explain_inconclusive_properties(results: &Verdicts) -> Option<String> {
     Some(format!("lines that may have been altered seem to violate these properties: {}", properties.join("; ")))
 }
 
-/// Returns the reasons why a run cannot pass even if it has no violation.
+/// Returns the first reasons why a run cannot pass even if it has no violation.
 fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
     let mut reasons = Vec::new();
     if let Some(nodes) = holes::nodes_without_output(logs) {
@@ -121,9 +120,9 @@ fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
         }
     }
 
-    reasons.extend(holes::describe_all(logs));
-    reasons.extend(checklist::describe_nodes_that_never_joined(logs));
-    reasons
+    let never_joined = checklist::describe_nodes_that_never_joined(logs);
+    let all_reasons = reasons.into_iter().chain(holes::describe_all(logs)).chain(never_joined);
+    holes::shorten_list(all_reasons, MAX_LISTED_REASONS)
 }
 
 /// Returns a warning to append to the verdict if any line lacks a valid mark, and an empty string otherwise.

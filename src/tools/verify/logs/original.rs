@@ -1,4 +1,4 @@
-//! Joins the original texts of the nodes' lines into one file, for `client columns --raw`. The file has the order of
+//! Sorts the original texts of the nodes' lines for one file, for `client columns --raw`. The file has the order of
 //! the merged [`Logs`], but also contains the damaged lines that `Logs` leaves out.
 //!
 //! Checking that file must give the same result as checking the input. An intact line ends with a valid *mark*, a
@@ -48,18 +48,12 @@ impl OriginalTexts {
         OriginalTexts { processes }
     }
 
-    /// Returns the contents of the output file.
-    pub fn join_in_order_of(self, logs: &Logs) -> String {
+    /// Returns the lines of the output file.
+    pub fn in_order_of(self, logs: &Logs) -> Vec<Box<str>> {
         // The sort is stable, so texts of equal rank keep their order.
         let mut ranked_texts = self.into_ranked_texts(logs);
         ranked_texts.sort_by_key(|(rank, _)| *rank);
-
-        let mut output = String::new();
-        for (_, text) in &ranked_texts {
-            output.push_str(text);
-            output.push('\n');
-        }
-        output
+        ranked_texts.into_iter().map(|(_, text)| text).collect()
     }
 
     fn into_ranked_texts(self, logs: &Logs) -> Vec<(usize, Box<str>)> {
@@ -67,7 +61,7 @@ impl OriginalTexts {
         let ranks: BTreeMap<FilePlace, usize> = places.zip(TOP_RANK + 1..).collect();
         let ambiguous_starts = ambiguous_starts(logs);
 
-        let mut ranked_texts = Vec::new();
+        let mut ranked_texts = Vec::with_capacity(self.processes.iter().map(Vec::len).sum());
         for process in self.processes {
             // At the top of the file, a process cannot be mistaken for the continuation of an intact one.
             let has_ambiguous_start = process.iter().any(|line| ambiguous_starts.contains(&line.place));

@@ -9,15 +9,15 @@ use crate::event::mark::{Mark, RunId};
 use crate::event::{Event, EventKind};
 use crate::types::NodeId;
 
-/// The position of a log line in the input files.
+/// The position of a log line in the input files. The fields are small, because millions of places are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FilePlace {
     /// An index into [`Logs::files`](super::Logs::files).
-    pub file: usize,
+    pub file: u32,
     /// The line number, starting at 1.
-    pub line: usize,
+    pub line: u32,
     /// The number of log lines before this one on the same line of the file. It is 0 unless newlines were lost.
-    pub part: usize,
+    pub part: u32,
 }
 
 /// One possible parse of a line. A line that a terminal has wrapped can be rejoined in several ways. These parses share

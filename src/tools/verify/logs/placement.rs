@@ -18,7 +18,6 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::parsed::{MarkInfo, ParsedLine};
-use crate::event::mark::RunId;
 use crate::types::NodeId;
 
 /// The number of lines needed to accept a process whose START line is missing. Several altered lines are very unlikely
@@ -91,6 +90,7 @@ pub fn place_lines(lines: &[ParsedLine]) -> Placements {
 /// A line that has a mark, which may or may not be valid.
 #[derive(Clone, Copy)]
 struct MarkedLine {
+    node: NodeId,
     mark: MarkInfo,
     /// The index of the line in the input.
     index: usize,
@@ -99,17 +99,20 @@ struct MarkedLine {
 /// Places each verified line, and drops its duplicates. Leaves all other lines undecided.
 fn place_verified(lines: &[ParsedLine]) -> Placements {
     // An ID that cannot be confirmed as a real process is taken as a sign of an altered line.
-    let mut processes = group_by_process_id(lines);
-    let id_count = processes.len();
-    processes.retain(|process| is_real_process(process));
-    let has_altered_lines = processes.len() < id_count;
+    let sorted_lines = sort_by_process_id(lines);
+    let lines_by_id = sorted_lines.chunk_by(|a, b| a.node == b.node && a.mark.process_id == b.mark.process_id);
+    let has_altered_lines = !lines_by_id.clone().all(is_real_process);
+
+    let mut processes: Vec<&[MarkedLine]> = lines_by_id.filter(|process| is_real_process(process)).collect();
+    processes.sort_by_key(|process| (lines[process[0].index].place, process[0].index));
 
     let mut by_line = vec![Placement::Undecided; lines.len()];
     let mut duplicate_count = 0;
     let mut own_counts = Vec::new();
     for (process, marked_lines) in processes.iter().enumerate() {
         // Each group holds the lines with one sequence number. It has several if the input repeats a line.
-        let groups: Vec<&[MarkedLine]> = marked_lines.chunk_by(have_same_number).collect();
+        let mut groups: Vec<&[MarkedLine]> = Vec::with_capacity(marked_lines.len());
+        groups.extend(marked_lines.chunk_by(have_same_number));
         own_counts.push(groups[0].iter().filter(|line| !lines[line.index].is_copy).count());
 
         for (group_index, group) in groups.iter().enumerate() {
@@ -137,23 +140,19 @@ fn place_verified(lines: &[ParsedLine]) -> Placements {
     Placements { by_line, duplicate_count, own_counts }
 }
 
-/// Returns one list of lines for each process ID, in the order of their first lines in the files. Each list is sorted
-/// by sequence number. Leaves out the lines that have no mark or are not valid events.
-fn group_by_process_id(lines: &[ParsedLine]) -> Vec<Vec<MarkedLine>> {
-    let mut lines_by_id: HashMap<(NodeId, RunId), Vec<MarkedLine>> = HashMap::new();
+/// Returns the lines sorted by node, process ID and sequence number. Leaves out the lines that have no mark or are not
+/// valid events.
+fn sort_by_process_id(lines: &[ParsedLine]) -> Vec<MarkedLine> {
+    let mut marked_lines = Vec::with_capacity(lines.len());
     for (index, line) in lines.iter().enumerate() {
         let Some(mark) = line.mark else { continue };
         if line.event.is_some() {
-            lines_by_id.entry((line.node, mark.process_id)).or_default().push(MarkedLine { mark, index });
+            marked_lines.push(MarkedLine { node: line.node, mark, index });
         }
     }
 
-    let mut processes: Vec<Vec<MarkedLine>> = lines_by_id.into_values().collect();
-    for process in &mut processes {
-        process.sort_by_key(|line| (line.mark.number, line.index));
-    }
-    processes.sort_by_key(|process| (lines[process[0].index].place, process[0].index));
-    processes
+    marked_lines.sort_unstable_by_key(|line| (line.node, line.mark.process_id, line.mark.number, line.index));
+    marked_lines
 }
 
 /// Returns whether these lines, which yield the same process ID, prove that such a process existed.
@@ -250,7 +249,7 @@ fn claimed_number(line: &ParsedLine) -> Option<u64> {
 
 /// The latest line of a node that was not dropped.
 struct PreviousLine {
-    file: usize,
+    file: u32,
     is_copy: bool,
     position: Position,
 }

@@ -117,7 +117,7 @@ impl LogReader {
 
     /// Adds an already parsed line. `text` includes the mark, if there is one.
     pub fn add_event(&mut self, text: &str, event: &Event) {
-        let place = FilePlace { file: 0, line: self.lines.len() + 1, part: 0 };
+        let place = FilePlace { file: 0, line: self.lines.len() as u32 + 1, part: 0 };
         match MarkInfo::of_line(text) {
             Some(mark) => self.push(place, event.node, Some(event), Some(mark), text),
             None => self.push_unmarked(place, event.node, Some(event), text),
@@ -130,12 +130,15 @@ impl LogReader {
     }
 
     /// Groups the lines by the process that printed them, and the processes by experiment (run). Then sorts the lines.
-    pub fn finish(self) -> Logs {
+    pub fn finish(mut self) -> Logs {
+        self.unmarked_hashes = HashSet::new();
+        self.lines.shrink_to_fit();
+
         let grouped = processes::group(self.lines);
         let memberships = runs::memberships(&grouped.processes);
 
         let mut logs = Logs::new(grouped.processes, memberships, grouped.holes);
-        logs.files = self.files;
+        logs.files = self.files.into();
         logs.skipped = self.skipped;
         logs.repeated = self.unmarked_duplicate_count + grouped.duplicate_count;
         logs.run_on = self.lost_newlines_at;
@@ -157,13 +160,16 @@ impl LogReader {
     }
 
     /// Like [`LogReader::finish`], but also returns the text of the nodes' lines, in order and including damaged lines.
-    pub fn finish_with_text(mut self) -> (Logs, String) {
+    pub fn finish_with_text(mut self) -> (Logs, Vec<Box<str>>) {
         // Without `keeps_text`, all texts are empty.
         self.texts.resize(self.lines.len(), Box::default());
+        self.texts.shrink_to_fit();
+        self.lines.shrink_to_fit();
+
         let texts = OriginalTexts::new(&self.lines, std::mem::take(&mut self.texts));
         let logs = self.finish();
-        let text = texts.join_in_order_of(&logs);
-        (logs, text)
+        let sorted_texts = texts.in_order_of(&logs);
+        (logs, sorted_texts)
     }
 }
 
@@ -171,7 +177,7 @@ impl LogReader {
 impl LogReader {
     /// Reads `input` line by line. A line of more than [`MAX_LINE_BYTES`] is read in chunks.
     fn read_utf8(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
-        let mut place = FilePlace { file: self.files.len() - 1, line: 1, part: 0 };
+        let mut place = FilePlace { file: self.files.len() as u32 - 1, line: 1, part: 0 };
         let mut buffer = Vec::new();
         loop {
             let free_space = (MAX_LINE_BYTES - buffer.len()) as u64;
@@ -196,7 +202,7 @@ impl LogReader {
             self.byte_count += read_count as u64;
             self.check_limits(name)?;
             if is_line_end {
-                place.line += 1;
+                place.line = place.line.saturating_add(1);
                 place.part = 0;
             }
         }
