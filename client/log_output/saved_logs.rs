@@ -51,6 +51,11 @@ pub fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, 
     Ok(reader)
 }
 
+/// Fails if checking `logs` would need too much memory. The command itself will need `extra_bytes`.
+pub fn ensure_room_to_check(logs: &Logs, extra_bytes: usize) -> Result<(), Failure> {
+    logs.ensure_room_to_check(extra_bytes).map_err(|error| Failure::Usage(error.to_string()))
+}
+
 fn open_file(name: &str) -> Result<File, Failure> {
     if Path::new(name).is_dir() {
         return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
@@ -69,6 +74,7 @@ fn to_failure(error: Unreadable) -> Failure {
         // For example: `run.zip is a zip archive: unpack it first (unzip)`.
         Unreadable::NoLog(name, type_and_advice) => format!("{name} is {type_and_advice}"),
         Unreadable::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
+        Unreadable::OutOfRoom(error) => error.to_string(),
     };
     Failure::Usage(message)
 }

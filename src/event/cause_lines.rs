@@ -38,7 +38,6 @@ impl CauseLines {
         }
 
         for lines in cause_lines.with_entries.values_mut() {
-            lines.shrink_to_fit();
             lines.sort_by_key(|line| line.last_index);
         }
         cause_lines
@@ -48,7 +47,12 @@ impl CauseLines {
         match reported.entries {
             Some(entries) => {
                 let line = EntryLine { id, first_index: *entries.start(), last_index: *entries.end() };
-                self.with_entries.entry(reported.cause).or_default().push(line);
+                let lines = self.with_entries.entry(reported.cause).or_default();
+                // A list may have millions of lines, so let it grow by a quarter instead of doubling.
+                if lines.len() == lines.capacity() {
+                    lines.reserve_exact(lines.len() / 4 + 1);
+                }
+                lines.push(line);
             }
             None => self.without_entries.entry(reported.cause).or_default().push(id),
         }

@@ -315,9 +315,13 @@ impl Event {
     pub fn read(line: &str) -> Option<Event> {
         // Do not try `from_str` first. With one extra space, it may take a line's fields for free text, and lose them.
         let collapsed = collapse_whitespace(line);
-        let columns: Vec<&str> = collapsed.splitn(6, ' ').collect();
+        let mut columns = Vec::with_capacity(6);
+        columns.extend(collapsed.splitn(6, ' '));
         let [time, node, term, role, topic, text] = columns[..] else { return None };
-        let padded = format!("{time} {node} {term:<TERM_WIDTH$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} {text}");
+
+        // A string that grows leaves gaps in the heap, which add up over millions of lines.
+        let mut padded = String::with_capacity(collapsed.len() + TERM_WIDTH + ROLE_WIDTH + TOPIC_WIDTH);
+        write!(padded, "{time} {node} {term:<TERM_WIDTH$} {role:<ROLE_WIDTH$} {topic:<TOPIC_WIDTH$} {text}").ok()?;
         padded.parse().ok()
     }
 }

@@ -10,6 +10,7 @@ use raft_lab::verify::logs::{Logs, check_properties};
 use super::table::{Row, Table};
 use crate::commands::verify::verdict::{Outcome, judge_run};
 use crate::json::{Json, members};
+use crate::log_output::saved_logs::ensure_room_to_check;
 use crate::page::{self, browser};
 use crate::terminal::file::{OutputFileKind, OutputWriter};
 use crate::terminal::output::{Failure, pluralize, print_line};
@@ -21,6 +22,9 @@ const HTML_FILE: OutputFileKind = OutputFileKind {
 };
 /// The maximum number of rows in an HTML page. Browsers become slow with more.
 const MAX_PAGE_ROWS: usize = 20_000;
+/// Upper bounds on the memory that building the page takes, for each row and for each byte of the rows' JSON.
+const MEMORY_PER_ROW: usize = 2500;
+const MEMORY_PER_JSON_BYTE: usize = 8;
 
 /// The destination of the page: a file, or standard output if the name is `-`.
 pub struct PageFile<'a> {
@@ -40,6 +44,7 @@ impl<'a> PageFile<'a> {
         if row_count > MAX_PAGE_ROWS {
             return Err(too_many_rows_error(table, row_count));
         }
+        ensure_room_to_check(table.logs, memory_for_page(table))?;
 
         let is_stdout = self.writer.is_stdout();
         self.writer.append(&build_page(table))?;
@@ -69,6 +74,16 @@ fn too_many_rows_error(table: &Table, row_count: usize) -> Failure {
     Failure::Failed(format!("{problem}\nhelp: {help}"))
 }
 
+/// Estimates how many bytes the table and its page need.
+fn memory_for_page(table: &Table) -> usize {
+    let mut bytes = size_of_val(table.rows.as_slice());
+    for row in rows_before_visible_range(table).chain(table.visible_rows()) {
+        let json = browser::escape_for_script(&row_to_json(row));
+        bytes += MEMORY_PER_ROW + MEMORY_PER_JSON_BYTE * json.len();
+    }
+    bytes
+}
+
 fn build_page(table: &Table) -> String {
     let html = browser::standalone_page(&page_data(table));
     // A browser without JavaScript would show only a notice. Show the log lines in its place.
@@ -77,6 +92,7 @@ fn build_page(table: &Table) -> String {
 
 /// Builds the JSON object that the page's script reads. `members!` lists the names and values of an object.
 pub fn page_data(table: &Table) -> Json {
+    let earlier_lines: Vec<Json> = rows_before_visible_range(table).map(row_to_json).collect();
     let visible_lines: Vec<Json> = table.visible_rows().map(row_to_json).collect();
 
     let files = plain(&table.logs.files.join(", "));
@@ -84,7 +100,7 @@ pub fn page_data(table: &Table) -> Json {
     header_notes.extend(table.notes());
 
     Json::object(members! {
-        before: lines_before_visible_range(table),
+        before: earlier_lines,
         lines: visible_lines,
         notes: header_notes,
         verdict: page_verdict(table.logs),
@@ -93,14 +109,14 @@ pub fn page_data(table: &Table) -> Json {
     })
 }
 
-/// Returns the lines that precede the first visible row. The page computes each node's initial role from them. To keep
+/// Returns the rows that precede the first visible one. The page computes each node's initial role from them. To keep
 /// the page small, goes back at most [`MAX_PAGE_ROWS`] rows, and omits heartbeats.
-fn lines_before_visible_range(table: &Table) -> Vec<Json> {
+fn rows_before_visible_range<'a>(table: &'a Table) -> impl Iterator<Item = &'a Row<'a>> {
     let first_visible = table.rows.iter().position(|row| row.is_visible).unwrap_or(0);
     let first_included = first_visible.saturating_sub(MAX_PAGE_ROWS);
 
     let earlier_rows = &table.rows[first_included..first_visible];
-    earlier_rows.iter().filter(|row| !row.is_heartbeat).map(row_to_json).collect()
+    earlier_rows.iter().filter(|row| !row.is_heartbeat)
 }
 
 fn row_to_json(row: &Row) -> Json {

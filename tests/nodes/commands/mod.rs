@@ -14,6 +14,8 @@ mod fault;
 mod keys;
 mod local_reads;
 mod long_lived;
+#[cfg(target_os = "linux")] // ulimit -v
+mod memory_limit;
 mod new_user;
 #[cfg(unix)]
 mod nonblocking;

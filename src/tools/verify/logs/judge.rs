@@ -5,7 +5,7 @@
 //! been edited, so a violation that depends on one proves nothing. There are therefore two passes: a violation in the
 //! verified lines alone is proven, and one that appears only with all lines is inconclusive.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::merged::Logs;
@@ -148,8 +148,8 @@ struct Findings {
     violations: BTreeMap<Property, Violations>,
     /// How many times each property was checked.
     check_counts: BTreeMap<Property, u64>,
-    /// The lines that are already counted in `violations`. A line is identified by the address of its event.
-    counted_lines: BTreeSet<(Property, *const Event)>,
+    /// For which properties a line is already counted in `violations`. A line is identified by its event's address.
+    counted_lines: BTreeMap<*const Event, [bool; Property::ALL.len()]>,
 }
 
 impl Findings {
@@ -158,10 +158,11 @@ impl Findings {
             let property = violation.property;
 
             // `Audit::finish` repeats some checks, so count each line only once per property.
-            let is_new = self.counted_lines.insert((property, Arc::as_ptr(&violation.event)));
-            if !is_new {
+            let is_counted = self.counted_lines.entry(Arc::as_ptr(&violation.event)).or_default();
+            if is_counted[property as usize] {
                 continue;
             }
+            is_counted[property as usize] = true;
 
             if let Some(known) = self.violations.get_mut(&property) {
                 known.further_count += 1;

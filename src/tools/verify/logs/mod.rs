@@ -17,12 +17,15 @@
 //! 3. `runs` separates unrelated experiments, and `merged` sorts the lines of each. The result is [`Logs`].
 //! 4. [`check_properties`] returns the [`Verdicts`], one per Raft property. [`Broken`] describes a violation.
 //!
+//! All lines are kept in memory, and `memory` limits how much they may need.
+//!
 //! For a cluster that is still running, [`LiveChecker`] checks the lines as they arrive.
 
 mod clusters;
 mod encoding;
 mod judge;
 mod live;
+mod memory;
 mod merged;
 mod ordering;
 mod original;
@@ -39,6 +42,7 @@ mod wrapped;
 
 pub use judge::{Broken, Verdict, Verdicts, check_properties};
 pub use live::LiveChecker;
+pub use memory::OutOfRoom;
 pub use merged::Logs;
 pub use ordering::LogLine;
 pub use parsed::{FilePlace, Hole};

@@ -17,6 +17,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
 
 use super::encoding::{self, FileKind};
+use super::memory::{OutOfRoom, ReadingMemory};
 use super::merged::Logs;
 use super::original::OriginalTexts;
 use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
@@ -24,8 +25,8 @@ use super::repair::{looks_garbled, restore_ellipses};
 use super::strip::{contains_second_line, find_embedded_start, is_from_lab_container, parse_line_head, strip};
 use super::wrapped::{Fragment, MAX_LINE_BYTES, PendingLine};
 use super::{processes, runs};
-use crate::event::Event;
 use crate::event::mark::{Mark, RunId};
+use crate::event::{EntryText, Event, EventKind};
 use crate::text::utf16::Utf8;
 use crate::types::NodeId;
 
@@ -41,12 +42,14 @@ const MAX_TERMINAL_WIDTH: usize = 1000;
 /// An error reading the input files.
 #[derive(Debug)]
 pub enum Unreadable {
-    /// Reading the file with this name failed, or was stopped at a limit other than [`MAX_LINES`].
+    /// Reading the file with this name failed, or was stopped at a limit on the input itself.
     Io(String, io::Error),
     /// The file is not a log file. Contains its name and a description of its type.
     NoLog(String, &'static str),
     /// The files contain more than [`MAX_LINES`] lines.
     TooLong,
+    /// The lines would need too much memory.
+    OutOfRoom(OutOfRoom),
 }
 
 /// Reads log output from one or more files into [`Logs`].
@@ -62,14 +65,17 @@ pub struct LogReader {
     max_line_width: usize,
     /// The lines from the `lab` container, which repeats the lines of restarted nodes. Compose may print these copies
     /// before or after the node's own lines. They are parsed last, so that the node's own lines determine the order.
-    lab_container_lines: Vec<(FilePlace, String)>,
+    lab_container_lines: Vec<(FilePlace, Box<str>)>,
 
     // What has been read from all files.
     files: Vec<String>,
     lines: Vec<ParsedLine>,
     /// With `keeps_text`, the text of each of `lines`, including its mark.
     texts: Vec<Box<str>>,
+    /// The appended strings that the events in `lines` share.
+    strings: HashSet<Arc<str>>,
     byte_count: u64,
+    memory: ReadingMemory,
     /// The value of `skipped` when the latest log line began.
     skipped_before_last_line: usize,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
@@ -131,8 +137,7 @@ impl LogReader {
 
     /// Groups the lines by the process that printed them, and the processes by experiment (run). Then sorts the lines.
     pub fn finish(mut self) -> Logs {
-        self.unmarked_hashes = HashSet::new();
-        self.lines.shrink_to_fit();
+        self.free_unused_memory();
 
         let grouped = processes::group(self.lines);
         let memberships = runs::memberships(&grouped.processes);
@@ -142,6 +147,7 @@ impl LogReader {
         logs.skipped = self.skipped;
         logs.repeated = self.unmarked_duplicate_count + grouped.duplicate_count;
         logs.run_on = self.lost_newlines_at;
+        logs.event_bytes = self.memory.event_bytes;
         logs
     }
 
@@ -163,13 +169,20 @@ impl LogReader {
     pub fn finish_with_text(mut self) -> (Logs, Vec<Box<str>>) {
         // Without `keeps_text`, all texts are empty.
         self.texts.resize(self.lines.len(), Box::default());
-        self.texts.shrink_to_fit();
-        self.lines.shrink_to_fit();
+        self.free_unused_memory();
 
         let texts = OriginalTexts::new(&self.lines, std::mem::take(&mut self.texts));
         let logs = self.finish();
         let sorted_texts = texts.in_order_of(&logs);
         (logs, sorted_texts)
+    }
+
+    /// Frees what only the reading has needed.
+    fn free_unused_memory(&mut self) {
+        self.strings = HashSet::new();
+        self.unmarked_hashes = HashSet::new();
+        self.lines.shrink_to_fit();
+        self.texts.shrink_to_fit();
     }
 }
 
@@ -184,8 +197,7 @@ impl LogReader {
             let result = input.by_ref().take(free_space).read_until(b'\n', &mut buffer);
             let read_count = result.map_err(|error| Unreadable::Io(name.to_owned(), error))?;
             if buffer.is_empty() {
-                self.finish_file();
-                return Ok(());
+                return self.finish_file(name);
             }
 
             let is_line_end = read_count == 0 || buffer.ends_with(b"\n");
@@ -212,6 +224,7 @@ impl LogReader {
         if self.lines.len() + self.lab_container_lines.len() > MAX_LINES {
             return Err(Unreadable::TooLong);
         }
+        self.memory.ensure_room().map_err(Unreadable::OutOfRoom)?;
 
         let reason = if self.skipped - self.skipped_before_last_line > MAX_OTHER_LINES {
             format!("too many consecutive lines that are not log lines: the limit is {MAX_OTHER_LINES}")
@@ -241,20 +254,24 @@ impl LogReader {
         start
     }
 
-    fn finish_file(&mut self) {
+    fn finish_file(&mut self, name: &str) -> Result<(), Unreadable> {
         self.abandon_pending();
 
         let first_copy = self.lines.len();
         for (place, text) in std::mem::take(&mut self.lab_container_lines) {
+            self.memory.remove_deferred_line(&text);
             if Mark::split(&text).is_some() {
                 self.parse_marked(place, &text);
             } else {
                 self.parse_unmarked(place, &text);
             }
+            self.check_limits(name)?;
         }
+
         for line in &mut self.lines[first_copy..] {
             line.is_copy = true;
         }
+        Ok(())
     }
 }
 
@@ -301,6 +318,7 @@ impl LogReader {
         self.skipped_before_last_line = self.skipped;
         if looks_garbled(&fragment.text) {
             self.maybe_garbled.insert(place);
+            self.memory.add_hole();
         }
 
         let is_from_lab_container = is_from_lab_container(raw_line);
@@ -326,7 +344,7 @@ impl LogReader {
         self.pending = None;
         for candidate in self.drop_wrong_guesses(candidates) {
             if is_from_lab_container {
-                self.lab_container_lines.push((place, candidate));
+                self.defer_lab_container_line(place, &candidate);
             } else {
                 self.parse_marked(place, &candidate);
             }
@@ -357,10 +375,15 @@ impl LogReader {
         self.skipped += pending.fragments.len();
 
         if pending.is_from_lab_container {
-            self.lab_container_lines.push((pending.place, first_fragment.text));
+            self.defer_lab_container_line(pending.place, &first_fragment.text);
         } else {
             self.parse_unmarked(pending.place, &first_fragment.text);
         }
+    }
+
+    fn defer_lab_container_line(&mut self, place: FilePlace, text: &str) {
+        self.memory.add_deferred_line(text);
+        self.lab_container_lines.push((place, text.into()));
     }
 }
 
@@ -426,35 +449,38 @@ impl LogReader {
 
     fn push(&mut self, place: FilePlace, node: NodeId, event: Option<&Event>, mark: Option<MarkInfo>, text: &str) {
         // Unlike the parsed event, its clone has no spare capacity in its strings and vectors.
-        let event = event.cloned().map(Arc::new);
-        self.lines.push(ParsedLine { place, node, event, mark, is_copy: false });
+        let mut event = event.cloned();
+        if let Some(event) = &mut event {
+            self.share_strings(event);
+        }
+
+        let event = event.map(Arc::new);
+        let line = ParsedLine { place, node, event, mark, is_copy: false };
+        self.memory.add_line(&line);
+        self.lines.push(line);
+
         if self.keeps_text {
+            self.memory.add_text(text);
             self.texts.push(text.into());
+        }
+    }
+
+    /// Keeps one copy of each appended string. Each node shows it twice, in an APPEND line and in a COMMIT line.
+    fn share_strings(&mut self, event: &mut Event) {
+        let (EventKind::Append { span, .. } | EventKind::Commit { span }) = &mut event.fact else { return };
+
+        for entry in [&mut span.opening, &mut span.closing] {
+            let EntryText::Text(string) = entry else { continue };
+            if let Some(known) = self.strings.get(string) {
+                *string = known.clone();
+            } else {
+                self.memory.add_string(string);
+                self.strings.insert(string.clone());
+            }
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const LOG_LINE: &str = "12:00:09.000 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2 #6cygh\n";
-
-    fn error_after(mut reader: LogReader, input: &str) -> String {
-        reader.read("a.log", input.as_bytes()).err().map(|error| format!("{error:?}")).unwrap_or_default()
-    }
-
-    #[test]
-    fn only_consecutive_other_lines_are_limited() {
-        let near_limit = || LogReader { skipped: MAX_OTHER_LINES - 1, ..LogReader::new() };
-        assert_eq!(error_after(near_limit(), &format!("ü\n{LOG_LINE}ü\n")), "");
-        assert!(error_after(near_limit(), "ü\n\n").contains("the limit is 5000000"));
-    }
-
-    #[test]
-    fn size_of_input_is_limited() {
-        let near_limit = || LogReader { byte_count: 4 * 1024 * 1024 * 1024 - 2, ..LogReader::new() };
-        assert_eq!(error_after(near_limit(), "ü"), "");
-        assert!(error_after(near_limit(), "ü\n").contains("the limit is 4 GiB"));
-    }
-}
+#[path = "reader_tests.rs"]
+mod tests;
