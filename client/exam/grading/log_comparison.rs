@@ -66,6 +66,10 @@ fn logs_differ(nodes: &[StoredLists]) -> bool {
     if nodes.iter().any(|stored| !has_log(stored) || stored.has_both_elsewhere) {
         return false;
     }
+    if nodes.iter().all(|stored| stored.has_numbers_elsewhere) {
+        // The logs may be dicts or files with split entries.
+        return false;
+    }
 
     // A list that is not exact can also agree. It may be the real log, with entries such as "term 1: SET 5".
     for list in &nodes[0].lists {

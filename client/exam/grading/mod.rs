@@ -55,7 +55,7 @@ use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, as_usage_error, combine_exit_codes, print_report, print_stderr};
 
 /// The version of the checks. Increment it with every change that can alter a student's results.
-const EXAM_VERSION: u32 = 12;
+const EXAM_VERSION: u32 = 13;
 const CSV_FILE: OutputFileKind = OutputFileKind {
     flag: "--csv",
     description: "a table of client exam",

@@ -117,15 +117,29 @@ fn wait_and_find_holders(trial: &mut Trial) -> Result<[Vec<NodeId>; 2], CheckErr
         return trial.inconclusive_with_problem(&format!("{node} is down"));
     }
 
-    let mut holders_by_entry = [Vec::new(), Vec::new()];
+    let [first, second] = TEST_ENTRIES;
+    Ok([find_holders(trial.world, first)?, find_holders(trial.world, second)?])
+}
+
+/// Returns the nodes that store the entry, first those that have its whole text. If none has that, returns none.
+fn find_holders(world: &mut World, text: &str) -> Result<Vec<NodeId>, CheckError> {
+    let mut holders = Vec::new();
     for node in ALL_NODES {
-        for (index, text) in TEST_ENTRIES.into_iter().enumerate() {
-            if trial.world.search_memory_and_files(node, text)? {
-                holders_by_entry[index].push(node);
-            }
+        if world.search_memory_and_files(node, text)? {
+            holders.push(node);
         }
     }
-    Ok(holders_by_entry)
+    if holders.is_empty() {
+        return Ok(holders);
+    }
+
+    // The logs may have split entries, and the whole text may be in a list of messages that only some nodes keep.
+    for node in ALL_NODES {
+        if !holders.contains(&node) && world.search_number(node, text)? {
+            holders.push(node);
+        }
+    }
+    Ok(holders)
 }
 
 /// Returns the first entry that one node stores and another node lacks.

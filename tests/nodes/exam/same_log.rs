@@ -193,3 +193,50 @@ fn difference_with_a_harmless_cause_passes() {
     ];
     assert_pass(&nodes, "same-log");
 }
+
+/// The places at which a node may add to `MESSAGES`: the start of `leader_receive_log`, and the end of `heartbeat`.
+const AT_LEADER: (&str, &str) = ("print(f'a client sends {log!r}')", "MESSAGES.append(log)");
+const AT_FOLLOWER: (&str, &str) = ("print(f'heartbeat heard, with {leader_entry!r}')", "MESSAGES.append(leader_entry)");
+
+/// Makes the node split each string into `op` and `value` before `store_statement`, and keep the whole strings in a
+/// list of received messages.
+fn with_split_entries(node: Variant, definition: &str, store_statement: &str, places: &[(&str, &str)]) -> Variant {
+    let definition = format!("MESSAGES = []\n{definition}");
+    let store_statement = format!("op, value = text.split(); {store_statement}");
+
+    let mut code = with_storage(&node.code, &definition, &store_statement);
+    for (old, new) in places {
+        code = code.replace(old, new);
+    }
+    Variant { code, ..node }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn split_entries_pass_beside_a_list_of_messages() {
+    let everywhere = &[AT_LEADER, AT_FOLLOWER][..];
+    let nodes = [
+        ("nested", "LOG = []", "LOG.append((time.time(), {'command': [op, value]}))", everywhere),
+        ("in_dict", "LOG = {}", "LOG[len(LOG)] = op.lower(), int(value)", everywhere),
+        ("in_file", "", "print(op, value, sep=',', file=open('log.csv', 'a'))", &[AT_LEADER]),
+        ("as_bytes", "LOG = []", "LOG.append(text.encode().split())", &[AT_FOLLOWER]),
+    ];
+    let nodes = nodes.map(|(name, definition, store_statement, places)| {
+        with_split_entries(reference_node_named(name), definition, store_statement, places)
+    });
+    assert_pass(&nodes, "same-log");
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn different_logs_of_split_entries_fail() {
+    let store_statement = "LOG.append(Entry()); LOG[-1].command = [op, int(value)]";
+    let nodes = [("stores_twice", &[AT_LEADER, AT_FOLLOWER][..]), ("second_replaces_first", &[AT_LEADER])].map(
+        |(name, places)| with_split_entries(variant(name), "LOG = []\nclass Entry: pass", store_statement, places),
+    );
+
+    let report = run_exam(&nodes, &["same-log"], "").report;
+    for text in ["the logs differ", "[2 × 'SET 7193', 2 × 'ADD 4816']", "keeps it, but"] {
+        assert!(report.contains(text), "expected {text:?} in:\n{report}");
+    }
+}

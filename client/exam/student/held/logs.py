@@ -1,18 +1,20 @@
 """Finds the lists that may be this node's log, so that `grading/log_comparison.rs` can compare them between nodes.
 
 The controller (see `memory.py`) sends `lists LENGTH LENGTH`, followed by the two strings that it has appended. An
-answer looks like `lists 0 =__12 ~.1..2`. The digit is 1 if the node has both strings outside of the reported lists too.
+answer looks like `lists 0 1 =__12 ~.1..2`. The first digit is 1 if the node has both strings outside of the reported
+lists too. The second digit says the same about their numbers (see `split.py`).
 
 Each further word is a list or a deque with both strings. It starts with `=` if entries or their direct fields equal the
 strings, and with `~` if they only contain them, as printed lines do. Then it has one character per entry: `1` or `2`
-for the first or the second string, `_` for an empty string, and `.` for anything else.
+for the first or the second string, `_` for an empty string, and `.` for anything else. In a list of split entries, the
+numbers stand for the strings.
 """
 import gc
 import operator
 from collections import deque
-from typing import Any, Callable, List, Optional
+from typing import Any, Callable, Dict, List, Optional
 
-from held import memory
+from held import memory, split
 from held.control import control
 
 
@@ -21,19 +23,51 @@ def answer(*lengths: int) -> None:
     with memory.garbage_collection_paused():
         encoded_texts = [control.data(length) for length in lengths]
         texts = [data.decode() for data in encoded_texts]
+        numbers = [split.Number(text) for text in texts]
 
-        descriptions = []
-        skipped = []
-        for value in memory.reachable_objects():
-            description = describe_list(value, texts)
-            if description:
-                descriptions.append(description)
-            # A set has no order, so it cannot be the log.
-            if description or issubclass(type(value), set):
-                skipped.append(value)
+        # Both map the ID of a list to its word.
+        whole_lists = describe_whole_lists(texts)
+        all_lists = {**describe_split_lists(numbers), **whole_lists}
 
-        has_both_elsewhere = memory.has_all(memory.reachable_objects(skipped), encoded_texts)
-        control.say('lists', int(has_both_elsewhere), *descriptions)
+        has_both_texts = memory.has_all(objects_outside(whole_lists), encoded_texts)
+        other_objects = objects_outside(all_lists)
+        has_both_numbers = all(split.has_number(other_objects, number) for number in numbers)
+        control.say('lists', int(has_both_texts), int(has_both_numbers), *all_lists.values())
+
+
+def objects_outside(lists: Dict[int, str]) -> List[Any]:
+    """The objects that are reachable without entering one of these lists."""
+    # A set has no order, so it cannot be the log.
+    skipped = [value for value in memory.reachable_objects() if id(value) in lists or issubclass(type(value), set)]
+    return list(memory.reachable_objects(skipped))
+
+
+def describe_whole_lists(texts: List[str]) -> Dict[int, str]:
+    """The words for the lists that have both strings."""
+    descriptions = {}
+    for value in memory.reachable_objects():
+        description = describe_list(value, texts)
+        if description:
+            descriptions[id(value)] = description
+    return descriptions
+
+
+def describe_split_lists(numbers: List[split.Number]) -> Dict[int, str]:
+    """The words for the lists that have both numbers in separate entries, at any of their levels."""
+    objects = list(memory.reachable_objects())
+    descriptions: Dict[int, str] = {}
+    for prefix, matches in ('=', split.Number.equals), ('~', split.Number.is_in):
+        # By the ID of an entry. One that has both numbers counts as the second.
+        symbol_by_id: Dict[int, str] = {}
+        for symbol, number in zip('12', numbers):
+            targets = [value for value in objects if matches(number, value)]
+            symbol_by_id.update(dict.fromkeys(split.ids_of_owners(targets, objects), symbol))
+
+        for value in objects:
+            symbols = ''.join(symbol_by_id.get(id(entry), '.') for entry in entries_of(value))
+            if '1' in symbols and '2' in symbols:
+                descriptions.setdefault(id(value), prefix + symbols)
+    return descriptions
 
 
 def describe_list(value: Any, texts: List[str]) -> Optional[str]:

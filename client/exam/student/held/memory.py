@@ -21,7 +21,7 @@ import stat
 import sys
 from contextlib import contextmanager
 from types import FunctionType, ModuleType
-from typing import Any, Dict, Iterable, Iterator, List, Set
+from typing import Any, Callable, Dict, Iterable, Iterator, List, Set
 
 from held.control import control
 
@@ -59,7 +59,7 @@ def has_all(objects: Iterable[Any], texts: List[bytes]) -> bool:
         contents.append(own_content(value))
 
     for data in texts:
-        if not any_contains(contents, data) and not any(file_has(path, data) for path in files_to_search()):
+        if not any_contains(contents, data) and not any_file_contains(data):
             return False
     return True
 
@@ -167,13 +167,18 @@ def files_to_search() -> List[str]:
     return [path for path in [*home_files, *written] if os.path.realpath(path) not in excluded]
 
 
-def file_has(path: str, data: bytes) -> bool:
-    """Whether this is a regular file with these bytes in it."""
+def any_file_contains(data: bytes) -> bool:
+    """Whether one of the node's files has these bytes in it."""
+    return any(file_matches(path, lambda content: content.find(data) >= 0) for path in files_to_search())
+
+
+def file_matches(path: str, matches: Callable[[mmap.mmap], bool]) -> bool:
+    """Whether this is a regular file whose content passes the test."""
     if not os.path.isfile(path):
         return False
     try:
         with open(path, 'rb') as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as mapped:
-            return mapped.find(data) >= 0
+            return matches(mapped)
     except (OSError, ValueError):               # it is empty, for example
         return False
 

@@ -6,7 +6,7 @@ import random
 import sys
 from typing import Any, Callable, List, Tuple
 
-from held import logs, memory, network
+from held import logs, memory, network, split
 from held import faults, output     # after `network`, because xmlrpc imports modules that copy socket.socket
 from held.control import control
 from held.turns import LOOK, Task, real, turns
@@ -164,7 +164,7 @@ def hold(seed: str) -> None:
 
     output.begin()
     faults.begin()
-    control.acts['lists'] = logs.answer
+    control.acts.update(lists=logs.answer, number=split.answer)
     put(_multiprocessing, SemLock=SemLock)
     # The same start method everywhere. The default is 'spawn' on macOS, and on Linux 'forkserver' from Python 3.14 on,
     # with which a Pool hangs in virtual time.

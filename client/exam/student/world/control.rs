@@ -220,9 +220,10 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         ["accepts"] => ProcessMessage::Accepted,
         ["connects", endpoint] => ProcessMessage::Connected(parse_endpoint(endpoint)?),
         ["has", found] => ProcessMessage::SearchResult(found == "1"),
-        ["lists", has_both_elsewhere, ref lists @ ..] => ProcessMessage::Lists(StoredLists {
+        ["lists", has_both_elsewhere, has_numbers_elsewhere, ref lists @ ..] => ProcessMessage::Lists(StoredLists {
             lists: lists.iter().map(|word| StoredList::parse(word)).collect(),
             has_both_elsewhere: has_both_elsewhere == "1",
+            has_numbers_elsewhere: has_numbers_elsewhere == "1",
         }),
         ["imports", module] => ProcessMessage::Imported(module.to_string()),
         ["sent", endpoint, at, _length] => {

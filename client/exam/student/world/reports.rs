@@ -153,8 +153,17 @@ impl World {
 
     /// Asks the node's processes whether one of them has `text` in memory or in a file. See `held/memory.py`.
     pub fn search_memory_and_files(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
+        self.search(id, "has", text)
+    }
+
+    /// Like [`Self::search_memory_and_files`], but the number at the end of `text` is enough. See `held/split.py`.
+    pub fn search_number(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
+        self.search(id, "number", text)
+    }
+
+    fn search(&mut self, id: NodeId, request: &str, text: &str) -> Result<bool, StoryError> {
         for process in self.node_or_default(id).processes.iter_mut().flatten() {
-            process.send(format!("has {}\n{text}", text.len()).as_bytes());
+            process.send(format!("{request} {}\n{text}", text.len()).as_bytes());
             match process.receive() {
                 ProcessMessage::SearchResult(true) => return Ok(true),
                 ProcessMessage::SearchResult(false) => {}
@@ -174,6 +183,7 @@ impl World {
             };
             all.lists.extend(found.lists);
             all.has_both_elsewhere |= found.has_both_elsewhere;
+            all.has_numbers_elsewhere |= found.has_numbers_elsewhere;
         }
         Ok(all)
     }

@@ -6,6 +6,8 @@ pub struct StoredLists {
     pub lists: Vec<StoredList>,
     /// True if the node has both strings outside of `lists` too, for example in a dict or in a file.
     pub has_both_elsewhere: bool,
+    /// Likewise for the strings' numbers, by which `held/split.py` recognises split entries.
+    pub has_numbers_elsewhere: bool,
 }
 
 #[derive(Debug, PartialEq)]
