@@ -212,6 +212,9 @@ impl CheckQueue {
         let world = player.world_mut();
         world.clear();
         let mut result = (check.run)(world);
+        if let Err(error) = &mut result {
+            error.mention_uncaught_exception(&world.history);
+        }
 
         // The warning about forbidden imports concerns the whole file, so only one check reports it.
         let warning = if check.group == CheckGroup::Startup { world.history.forbidden_imports_warning() } else { None };

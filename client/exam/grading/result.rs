@@ -6,8 +6,9 @@
 //! pass may also have a [`Problem`], the first step of the protocol that is missing or broken.
 
 use super::problem::{Cause, Explanation, Problem};
-use crate::exam::student::history::RecordedCall;
+use crate::exam::student::history::{History, RecordedCall};
 use crate::exam::student::rules::{EvidenceLine, NO_REMARK};
+use crate::exam::student::traceback::is_network_error;
 use crate::exam::student::world::StoryError;
 use crate::json::Json;
 
@@ -68,6 +69,23 @@ impl CheckError {
             failure.problem = Some(problem);
         }
         self
+    }
+
+    /// Makes an inconclusive result name an exception that has ended a thread, which may be its real reason. If it has
+    /// no hint, the exception's message becomes the hint.
+    pub fn mention_uncaught_exception(&mut self, history: &History) {
+        // Many nodes let a network error end a thread that makes only one call, so prefer any other exception.
+        let uncaught = history.exceptions.iter().filter(|recorded| recorded.exception.ends_thread);
+        let Some(recorded) = uncaught.min_by_key(|recorded| is_network_error(&recorded.exception.text)) else { return };
+
+        let is_mentioned = self.explanation().to_line().contains(recorded.exception.summary());
+        let CheckError::Inconclusive(reason, _, hint) = self else { return };
+        if !is_mentioned {
+            reason.push_str(&format!("; {}", recorded.describe_thread_end()));
+        }
+        if hint.is_empty() {
+            *hint = EvidenceLine::printed(recorded.at, recorded.node, &recorded.exception.text).text;
+        }
     }
 
     /// Turns a node's failure to start into an inconclusive result, whose reason is `prefix` followed by the failure's

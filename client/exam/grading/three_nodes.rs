@@ -85,7 +85,7 @@ fn format_remarks(trial: &Trial) -> String {
         remarks.push(message);
     }
     if let Some(fatal) = history.exceptions.iter().find(|recorded| recorded.exception.ends_thread) {
-        remarks.push(format!("{} ends a thread of {}", fatal.exception.summary(), fatal.node));
+        remarks.push(fatal.describe_thread_end());
     }
 
     if remarks.is_empty() { String::new() } else { format!(" ({})", remarks.join("; ")) }

@@ -112,6 +112,13 @@ pub struct RecordedException {
     pub exception: PrintedException,
 }
 
+impl RecordedException {
+    /// For an exception that was not caught.
+    pub fn describe_thread_end(&self) -> String {
+        format!("{} ends a thread of {}", self.exception.summary(), self.node)
+    }
+}
+
 /// A node's attempt to reach a host that is not a node.
 pub struct UnknownHostLookup {
     pub at: f64,

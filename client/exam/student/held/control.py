@@ -5,7 +5,6 @@ is idle, the controller sends it what has arrived, and then how far its time may
 """
 import os
 import signal
-import sys
 from typing import Any, Callable, Dict, List, NoReturn, Optional
 import _socket
 
@@ -111,18 +110,7 @@ class Control:                          # pylint: disable=too-many-instance-attr
 
     def refuse(self, does: str, advice: str) -> None:
         """The node does what cannot be held. Reports the line, and what to change there."""
-        self.say('unheld', f'{does}{place()}. {advice}')
-
-
-def place() -> str:
-    """The line of the student's file that runs now."""
-    frame = getattr(sys, '_current_frames')().get(turns.current.ident)
-    while frame and not frame.f_code.co_filename.startswith(os.environ['HOME']):
-        frame = frame.f_back
-    if not frame:
-        return ''
-    name = frame.f_code.co_name
-    return f': line {frame.f_lineno}' + ('' if name[0] == '<' else f', in {name}()')
+        self.say('unheld', f'{does}{turns.place()}. {advice}')
 
 
 def end() -> NoReturn:

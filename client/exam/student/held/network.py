@@ -16,6 +16,7 @@ import weakref
 from typing import Any, Dict, List, Optional, Set, Tuple
 import _socket
 
+from held.closed_server import ClosedServer
 from held.control import control
 from held.turns import turns
 from held.waits import at_once, put
@@ -186,6 +187,7 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         self._port = self._end = 0
         self._peer: Optional[Tuple[Any, int]] = None
         self._host = ''
+        self._closed_server: Optional[ClosedServer] = None
         # Is it a network socket, and not one for a file? Is it for datagrams?
         self._crosses = self.family in (sockets.AF_INET, sockets.AF_INET6)
         self._flies = bool(self._crosses and self.type & sockets.SOCK_DGRAM)
@@ -279,7 +281,14 @@ class Socket(real_socket):          # pylint: disable=too-many-public-methods
         turns.called = turns.called or other != control.node
         return len(data)
 
+    def close(self) -> None:
+        if not self._closed and any(one.sock() is self for one in listeners):
+            self._closed_server = ClosedServer()
+        super().close()
+
     def accept(self) -> Tuple[Any, Any]:
+        if self._closed_server:
+            self._closed_server.count_accept()
         self._wait()
         if not self._crosses:
             file, address = self._accept()

@@ -37,6 +37,7 @@ class Task:                                 # pylint: disable=too-few-public-met
         self.gate = real.allocate_lock()    # released when the thread may run
         self.gate.acquire()
         self.ident = 0
+        self.origin = ''                    # `Turns.place` at the start of the thread
         self.queued = self.ended = False
         self.signals: List[int] = []
         # By how many seconds its short sleeps were too long. This counts only while `woke` is
@@ -57,6 +58,11 @@ class Wait:                                 # pylint: disable=too-few-public-met
         self.task, self.deadline, self.ready = task, deadline, ready
         self.result: Optional[bool] = None  # False: the wait has timed out
         self.signal_ends = False
+
+
+def is_in_student_file(frame: FrameType) -> bool:
+    """Whether this frame runs the file that the student has handed in."""
+    return frame.f_code.co_filename == os.environ.get('HELD_FILE')
 
 
 def variables(frame: FrameType) -> List[Any]:
@@ -239,6 +245,16 @@ class Turns:                                # pylint: disable=too-many-instance-
             self.stall()
         else:
             task.variables = variables(frame)
+
+    def place(self) -> str:
+        """The line of the student's file that runs now. If the thread runs none, the line that has started it."""
+        frame = getattr(sys, '_current_frames')().get(self.current.ident)
+        while frame and not is_in_student_file(frame):
+            frame = frame.f_back
+        if not frame:
+            return self.current.origin
+        name = frame.f_code.co_name
+        return f': line {frame.f_lineno}' + ('' if name[0] == '<' else f', in {name}()')
 
     def leave(self, task: Task) -> None:
         """This thread ends."""

@@ -116,6 +116,7 @@ class Lock:
 def start_new_thread(function: Callable[..., Any], args: Iterable[Any] = (),
                      named: Optional[Dict[str, Any]] = None, handle: Any = None) -> int:
     task = Task()
+    task.origin = turns.place()
     owner = getattr(function, '__self__', None)
     if isinstance(owner, threading.Thread):
         setattr(owner, '_held', task)
