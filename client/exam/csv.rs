@@ -6,6 +6,12 @@ pub fn format_row(cells: &[impl AsRef<str>]) -> String {
     escaped_cells.join(",") + "\r\n"
 }
 
+/// Returns a whole table as it goes to standard output. Excel reads it as UTF-8 only if it starts with a byte order
+/// mark. An ASCII table needs none.
+pub fn with_bom_unless_ascii(table: String) -> String {
+    if table.is_ascii() { table } else { format!("\u{feff}{table}") }
+}
+
 /// Inserts `'` wherever a spreadsheet could take the text for a formula, as OWASP ASVS 5 (1.2.10) recommends. In many
 /// locales, Excel splits a row at semicolons, even inside our quotes. So a formula can also start inside a cell.
 fn disable_formulas(cell: &str) -> String {

@@ -48,6 +48,7 @@ use raft_lab::text::{nearest, plain};
 use checks::{CHECKS, Check};
 use submissions::Submissions;
 
+use crate::exam::csv;
 use crate::exam::student::processes::Python;
 use crate::page::browser;
 use crate::terminal::file::{OutputFileKind, OutputWriter, read_head};
@@ -181,13 +182,15 @@ fn receives_output_of_this_run(path: &Path, arguments: &Arguments) -> bool {
 struct ExamOutput {
     /// `None` without `--csv`.
     csv_writer: Option<OutputWriter>,
+    /// The rows for standard output. They are held back, because the last one may need a byte order mark at the start.
+    held_rows: String,
 }
 
 impl ExamOutput {
     fn open(csv_name: Option<&str>) -> Result<ExamOutput, Failure> {
-        let Some(csv_name) = csv_name else { return Ok(ExamOutput { csv_writer: None }) };
-        let writer = CSV_FILE.open(Path::new(csv_name)).map_err(as_usage_error)?;
-        Ok(ExamOutput { csv_writer: Some(writer) })
+        let opened = csv_name.map(|name| CSV_FILE.open(Path::new(name)));
+        let csv_writer = opened.transpose().map_err(as_usage_error)?;
+        Ok(ExamOutput { csv_writer, held_rows: String::new() })
     }
 
     /// Prints to standard output, or to standard error if the CSV goes to standard output.
@@ -201,13 +204,20 @@ impl ExamOutput {
 
     fn add_csv_row(&mut self, row: &str) -> Result<(), Failure> {
         let Some(writer) = &mut self.csv_writer else { return Ok(()) };
+        if writer.is_stdout() {
+            self.held_rows.push_str(row);
+            return Ok(());
+        }
         writer.append(row).map_err(as_usage_error)
     }
 
     fn finish(self) -> Result<(), Failure> {
         let Some(mut writer) = self.csv_writer else { return Ok(()) };
-        // Excel reads the table as UTF-8 only if it starts with a byte order mark. An ASCII table needs none.
-        writer.add_bom_unless_ascii().map_err(as_usage_error)?;
+        if writer.is_stdout() {
+            writer.append(&csv::with_bom_unless_ascii(self.held_rows)).map_err(as_usage_error)?;
+        } else {
+            writer.add_bom_unless_ascii().map_err(as_usage_error)?;
+        }
         writer.finish().map_err(as_usage_error)
     }
 }

@@ -64,7 +64,7 @@ fn format_csv(rows: Vec<ResultRow>) -> String {
         let fewest = number_cell(score.and_then(|score| score.fewest));
         table.push_str(&csv::format_row(&[name, level.to_string(), moves, fewest, result]));
     }
-    table
+    csv::with_bom_unless_ascii(table)
 }
 
 fn format_aligned(rows: Vec<ResultRow>) -> String {

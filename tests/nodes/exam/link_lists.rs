@@ -18,7 +18,8 @@ fn check_list(content: &[u8]) -> Output {
 fn line_that_is_not_utf8_is_read_as_windows_1252_with_a_warning() {
     let utf8_line = "\u{feff}Müller\r\n".as_bytes();
     let output = check_list(&[utf8_line, b"\x8aimon \x8e\xe1k\r\n"].concat());
-    let expected = "name,level,moves,fewest,result\r\nMüller,-,,,no link\r\nŠimon Žák,-,,,no link\r\n";
+    // Excel needs the byte order mark.
+    let expected = "\u{feff}name,level,moves,fewest,result\r\nMüller,-,,,no link\r\nŠimon Žák,-,,,no link\r\n";
     assert_eq!(utf8(&output.stdout), expected);
     assert!(output.status.success() && utf8(&output.stderr).contains("ä.csv is not UTF-8"), "{output:?}");
 

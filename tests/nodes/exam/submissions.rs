@@ -223,7 +223,7 @@ fn directory_with_only_an_archive_is_inconclusive() {
     let dir = TempDir::new();
     write_files(dir.path(), &[("in/Ada 1/lab.zip", "PK"), ("in/Ada 1/report.pdf", ""), ("in/Bär 2/src/lab.7z", "")]);
     fs::create_dir(dir.path().join("in/Cem 3")).unwrap();
-    let expected = "file,starts,ok,findings\r\n\
+    let expected = "\u{feff}file,starts,ok,findings\r\n\
                     in/Ada 1,-,0,starts: handed in as .zip: unpack it\r\n\
                     in/Bär 2,-,0,starts: handed in as .7z: unpack it\r\n\
                     in/Cem 3,FAIL,0,starts: the folder holds no Python file\r\n";
@@ -383,7 +383,7 @@ fn existing_csv_is_overwritten_unless_user_added_column() {
 /// Excel reads a CSV file as UTF-8 only if it begins with a byte order mark.
 #[test]
 #[ignore = "needs python3"]
-fn csv_file_has_byte_order_mark_but_stdout_does_not() {
+fn csv_that_is_not_ascii_has_byte_order_mark() {
     let dir = TempDir::new();
     write_files(dir.path(), &[("Jörg.py", REFERENCE_NODE)]);
     let csv = "file,starts,ok,findings\r\nJörg.py,ok,1,\r\n";
@@ -392,5 +392,5 @@ fn csv_file_has_byte_order_mark_but_stdout_does_not() {
         assert_eq!(grade(&dir, "grades.csv", "Jörg.py").1, format!("{BYTE_ORDER_MARK}{csv}"));
         write_files(dir.path(), &[("grades.csv", &format!("{BYTE_ORDER_MARK}file,votes,ok,findings\r\nold\r\n"))]);
     }
-    assert_eq!(grade(&dir, "-", "Jörg.py").1, csv, "stdout must not have a byte order mark");
+    assert_eq!(grade(&dir, "-", "Jörg.py").1, format!("{BYTE_ORDER_MARK}{csv}"));
 }
