@@ -170,10 +170,18 @@ server.serve_forever()
     let prelude =
         "def run(node: Node): pass\nimport multiprocessing\nmultiprocessing.Process(target=lambda: 0).start()\n";
     let correct_source = prelude.to_string() + &node_source("votes.setdefault(term, candidate) == candidate");
+    // The broken node also tries to empty its classmate's file, by way of each mount.
+    let vandalism = "import glob
+for path in glob.glob('/files/good.py') + glob.glob('/out/**/good.py', recursive=True):
+    try: open(path, 'a').truncate(0)
+    except OSError: pass
+";
+    let broken_source = vandalism.to_string() + &node_source("True");
     let write = |name: &str, code: String| fs::write(dir.join(name), code);
     let write_result = fs::create_dir_all(&dir).and_then(|()| write("good.py", correct_source));
-    let write_result = write_result.and_then(|()| write("broken.py", node_source("True")));
+    let write_result = write_result.and_then(|()| write("broken.py", broken_source));
     write_result.unwrap_or_else(|error| panic!("{}: {error}", dir.display()));
+    fs::create_dir_all(work_dir.join("results")).unwrap();
 
     let docs = ["client/docs/exam.md", "client/docs/teachers.md"].map(manual::read);
     let [exam_commands, teacher_commands] = docs.each_ref().map(|doc| {
@@ -193,7 +201,8 @@ server.serve_forever()
     assert!(String::from_utf8_lossy(&student_output.stdout).contains("good.py: all ok"), "{student_output:?}");
     let exam_output =
         run_in_shell(&linux_command.replace("--csv", "--only votes --csv"), &work_dir.display().to_string());
-    let grades = fs::read_to_string(work_dir.join("grades.csv")).unwrap_or_default();
+    assert_ne!(fs::read_to_string(dir.join("good.py")).unwrap(), "", "broken.py has emptied good.py: {linux_command}");
+    let grades = fs::read_to_string(work_dir.join("results/grades.csv")).unwrap_or_default();
     let has_row = |row: &str| grades.lines().any(|line| line.contains(row));
     assert!(
         grades.lines().count() == 3
