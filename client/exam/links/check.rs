@@ -81,12 +81,14 @@ fn format_aligned(rows: Vec<ResultRow>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::{Duration, Instant};
+
     use super::*;
     use crate::exam::links::list::parse_list;
     use crate::exam::links::test_links::{BEST_MOVES, link_variants, outlook_redirect, solution_link, wrap};
 
     fn find_submissions(text: &str) -> Vec<Submission> {
-        parse_list(text).submissions
+        parse_list(text).unwrap().submissions
     }
 
     /// Returns the name and the result for each submission in `text`.
@@ -260,6 +262,19 @@ mod tests {
 
         for as_csv in [false, true] {
             assert!(format_table(find_submissions(&text), as_csv).len() < long.len());
+        }
+    }
+
+    /// In a debug build, each list takes under a second in linear time, and half a minute or more in quadratic time.
+    #[test]
+    fn time_is_linear_in_the_size_of_the_list() {
+        let wide_header = format!("id,link{}\n{}", ",".repeat(200_000), "a\n".repeat(20_000));
+        let chained_links = format!("http://{}_\n", "a".repeat(62)).repeat(4_000);
+
+        for (name, text) in [("wide header", wide_header), ("chained links", chained_links)] {
+            let started_at = Instant::now();
+            find_submissions(&text);
+            assert!(started_at.elapsed() < Duration::from_secs(10), "{name}: {:?}", started_at.elapsed());
         }
     }
 

@@ -21,6 +21,9 @@ use super::scan::next_link;
 use super::table::{Column, Columns, find_header, is_part_of_row, join_row, mark_empty_cells};
 use super::wrapped::{join_soft_breaks, join_wrapped_redirect, join_wrapped_story};
 
+/// Each link gets a copy of its name, and one line may hold millions of links.
+pub const MAX_LINKS: usize = 100_000;
+
 pub struct List {
     /// One for each link, and one for each name without a link.
     pub submissions: Vec<Submission>,
@@ -51,7 +54,8 @@ struct Link {
     line_number: usize,
 }
 
-pub fn parse_list(text: &str) -> List {
+/// Returns `None` if the text has more than [`MAX_LINKS`] links.
+pub fn parse_list(text: &str) -> Option<List> {
     let lines = restore_lines(text);
 
     let mut warnings = String::new();
@@ -68,6 +72,11 @@ pub fn parse_list(text: &str) -> List {
     let mut students = attach_bare_links(parsed_lines);
     distinguish_equal_names(&mut students);
 
+    let link_count: usize = students.iter().map(|student| student.links.len()).sum();
+    if link_count > MAX_LINKS {
+        return None;
+    }
+
     let mut submissions = Vec::new();
     for ParsedLine { name, links, .. } in students {
         if links.is_empty() && !name.is_empty() {
@@ -80,7 +89,7 @@ pub fn parse_list(text: &str) -> List {
             submissions.push(Submission { name: name.clone(), fragment: Some(fragment) });
         }
     }
-    List { submissions, warnings }
+    Some(List { submissions, warnings })
 }
 
 /// Returns the non-empty lines of the text. Each wrapped link or row is on one line, and each redirect is replaced by

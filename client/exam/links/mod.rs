@@ -32,15 +32,22 @@ use crate::terminal::output::{Failure, print, print_raw, print_stderr};
 
 /// The maximum size of the input file.
 const MAX_LIST_BYTES: u64 = 16 * 1024 * 1024;
+/// The maximum number of lines with text. A short line takes many times its size in memory.
+const MAX_LINES: usize = 100_000;
 /// The first bytes of a zip archive, such as .xlsx and .ods, and of an older Office file, such as .xls.
 const WORKBOOK_SIGNATURES: [&[u8]; 2] = [b"PK\x03\x04", b"\xd0\xcf\x11\xe0"];
 
 /// Grades the links in `file`, and prints the results as a table.
 pub fn check_links(file: &str, as_csv: bool) -> Result<(), Failure> {
     let text = read_list(file)?;
+    if lines::split_lines(&text).filter(|line| !line.trim().is_empty()).count() > MAX_LINES {
+        return Err(Failure::Usage(format!("{file} is too long: the limit is {MAX_LINES} lines")));
+    }
     reject_unreadable_lines(file, &text)?;
 
-    let list = list::parse_list(&text);
+    let Some(list) = list::parse_list(&text) else {
+        return Err(Failure::Usage(format!("{file} is too long: the limit is {} links", list::MAX_LINKS)));
+    };
     print_stderr(&list.warnings);
 
     let table = check::format_table(list.submissions, as_csv);

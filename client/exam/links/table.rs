@@ -36,10 +36,14 @@ impl Columns {
     /// row fits the header, and has a separate cell for the name.
     pub fn texts_around_link_cells(&self, row: &str) -> Option<Vec<String>> {
         let cells = split_cells(row, self.separator);
-        let has_link = |cell: &&str| next_link(cell).is_some();
+        // Test this first, so that a short row does not cost a search through a very wide header.
+        if cells.len() != self.columns.len() {
+            return None;
+        }
 
+        let has_link = |cell: &&str| next_link(cell).is_some();
         let name_index = self.columns.iter().position(|column| *column == Column::Name)?;
-        if cells.len() != self.columns.len() || has_link(&cells[name_index]) {
+        if has_link(&cells[name_index]) {
             return None;
         }
 

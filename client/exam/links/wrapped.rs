@@ -10,7 +10,7 @@
 
 use super::lines::JoinedLine;
 use super::name::extract_name;
-use super::redirect::redirect_target;
+use super::redirect::{MAX_NESTED_REDIRECTS, redirect_target};
 use super::scan::{first_fragment, is_fragment_char, is_valid_story, next_link};
 use crate::stories::link::STORY_PREFIX;
 use crate::terminal::width::display_width;
@@ -45,7 +45,15 @@ fn count_redirect_lines(lines: &[&str]) -> usize {
 
     let max_line_count = lines.len().min(MAX_WRAPPED_LINES);
     let mut line_count = 1;
+    let mut embedded_links = 0;
     while line_count < max_line_count && continues_link(lines, line_count, wrap_width) {
+        // The search is repeated from each line with a link, so it must not pass very many of them.
+        if contains_new_link(lines[line_count]) {
+            embedded_links += 1;
+        }
+        if embedded_links > MAX_NESTED_REDIRECTS {
+            break;
+        }
         line_count += 1;
     }
     line_count

@@ -58,3 +58,11 @@ fn list_with_unreadable_links_gets_no_table() {
     assert!(proofpoint.contains("ä.csv, line 5: the mail filter Proofpoint"), "{proofpoint}");
     assert!(summary.contains("nothing was graded"), "{summary}");
 }
+
+#[test]
+fn list_with_too_many_lines_or_links_is_rejected() {
+    assert_failure(&check_list("a\n".repeat(100_001).as_bytes()), 2, &["the limit is 100000 lines"]);
+
+    let links: String = (100_000..=200_000).map(|number| format!("#story.{number} ")).collect();
+    assert_failure(&check_list(links.as_bytes()), 2, &["the limit is 100000 links"]);
+}
