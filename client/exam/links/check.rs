@@ -81,11 +81,10 @@ fn format_aligned(rows: Vec<ResultRow>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::{Duration, Instant};
-
     use super::*;
     use crate::exam::links::list::parse_list;
     use crate::exam::links::test_links::{BEST_MOVES, link_variants, outlook_redirect, solution_link, wrap};
+    use crate::timing::{assert_linear_time, cpu_time};
 
     fn find_submissions(text: &str) -> Vec<Submission> {
         parse_list(text).unwrap().submissions
@@ -265,16 +264,18 @@ mod tests {
         }
     }
 
-    /// In a debug build, each list takes under a second in linear time, and half a minute or more in quadratic time.
     #[test]
     fn time_is_linear_in_the_size_of_the_list() {
-        let wide_header = format!("id,link{}\n{}", ",".repeat(200_000), "a\n".repeat(20_000));
-        let chained_links = format!("http://{}_\n", "a".repeat(62)).repeat(4_000);
+        let wide_header = |size: usize| format!("id,link{}\n{}", ",".repeat(15_000 * size), "a\n".repeat(1500 * size));
+        let chained_links = |size: usize| format!("http://{}_\n", "a".repeat(62)).repeat(30 * size);
 
-        for (name, text) in [("wide header", wide_header), ("chained links", chained_links)] {
-            let started_at = Instant::now();
-            find_submissions(&text);
-            assert!(started_at.elapsed() < Duration::from_secs(10), "{name}: {:?}", started_at.elapsed());
+        for list_of_size in [wide_header, chained_links] {
+            assert_linear_time(|size| {
+                let list = list_of_size(size);
+                let started = cpu_time();
+                find_submissions(&list);
+                cpu_time() - started
+            });
         }
     }
 
