@@ -105,8 +105,6 @@ fn lines_round_trip_and_are_canonical() {
     }
 }
 
-/// The parser tries the rows of the format table from top to bottom. A row that accepts any text would therefore shadow
-/// the later rows of the same event type.
 /// A line's mark stays valid if a space is added outside of its strings, so the line must keep its meaning.
 #[test]
 fn extra_space_does_not_change_an_event() {
@@ -121,6 +119,8 @@ fn extra_space_does_not_change_an_event() {
     }
 }
 
+/// The parser tries the rows of the format table from top to bottom. A row that accepts any text would therefore shadow
+/// the later rows of the same event type.
 #[test]
 fn every_table_row_is_reachable() {
     let row_of = |line: &str| {

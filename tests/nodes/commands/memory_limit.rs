@@ -1,8 +1,8 @@
 //! Tests that the commands which keep log output in memory stay within 1 GiB of address space. Each must refuse too
 //! much input with a message, and must not run out of memory on the largest input that it accepts.
 //!
-//! The limit rests on an estimate, in `src/tools/verify/logs/memory.rs`. Run these tests after a change to the data that
-//! the reader or the audit keeps. They pass gigabytes to the client, so build them with `--profile long`.
+//! The limit rests on an estimate, in `src/tools/verify/logs/memory.rs`. Run these tests after a change to the data
+//! that the reader or the audit keeps. They pass gigabytes to the client, so build them with `--profile long`.
 
 use std::io::{BufWriter, Write};
 use std::process::Stdio;
