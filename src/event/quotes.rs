@@ -8,15 +8,26 @@
 //! The second line has free text, which is escaped once more as a whole.
 
 use crate::text::Strings;
+use crate::types::Role;
 
 /// The topics whose free text can quote a string of a client or a peer.
 const FREE_TEXT_TOPICS: [&str; 3] = ["CLIENT", "ERROR", "PEER"];
 
 /// Returns the scanner for the log line at the start of `text`. That line may have a prefix, and others may follow it.
 pub fn scanner_for(text: impl AsRef<[u8]>) -> Strings {
+    // Most lines have no backslash. Both scanners then find the same strings.
+    let text = text.as_ref();
+    if !text.contains(&b'\\') {
+        return Strings::default();
+    }
+
     // The topic precedes the line's first string, and its mark.
-    let head = text.as_ref().split(|byte| matches!(byte, b'"' | b'#')).next().unwrap_or_default();
+    let head = text.split(|byte| matches!(byte, b'"' | b'#')).next().unwrap_or_default();
     let head = String::from_utf8_lossy(head);
+
+    // It follows the role. Skip what precedes that, because a prefix may contain any word.
+    let role_offset = Role::ALL.iter().filter_map(|role| head.find(role.column())).min();
+    let head = &head[role_offset.unwrap_or(0)..];
 
     let has_free_text = FREE_TEXT_TOPICS.iter().any(|topic| head.contains(topic));
     if has_free_text { Strings::in_free_text() } else { Strings::default() }

@@ -76,6 +76,7 @@ fn intact_lines_are_read_as_printed() {
         for (label, text) in [
             ("unchanged", marked.join("\n")),
             ("with Compose's prefix", format!("node_1  | {}", marked.join("\nnode_1  | "))),
+            ("with a topic in the prefix", format!("CLIENT-PC {}", marked.join("\nCLIENT-PC "))),
             ("without newlines", marked.concat()),
             ("with a comment after each line", marked.join("  ◀ why?\n")),
             ("without marks", unmarked.join("\n")),
