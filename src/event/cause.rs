@@ -17,7 +17,7 @@ use crate::event::{Event, EventKind, Reason, Source, Span};
 use crate::types::{EntryId, Index, NodeId, Role, Term};
 
 /// An occurrence that one log line reports, and that other lines depend on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Cause {
     /// The node requests pre-votes for this term.
     Asks(NodeId, Term),

@@ -13,7 +13,7 @@ use crate::common::{binary_path, clean_command};
 
 const START: &str = "12:00:00.000 node_1 t1  FOLLOWER  START      node_1 of 3, settings, new disk 9f3a01c2d4e5f607";
 
-/// Returns the topic and the text of the line with this number.
+/// Returns the line with this number, from its term on.
 type LineText = fn(u64) -> String;
 
 struct Outcome {
@@ -33,7 +33,7 @@ impl Outcome {
 
 /// Gives the client a START line, and up to `max_lines` further lines.
 fn run_in_1_gib(arguments: &[&str], line_text: LineText, max_lines: u64) -> Outcome {
-    println!("{arguments:?}, lines like {:.40}", line_text(0));
+    println!("{arguments:?}, lines like {:.50}", line_text(0));
     let mut command = clean_command("sh");
     command.args(["-c", r#"ulimit -c 0 && ulimit -v 1048576 && exec "$0" "$@" -"#, &binary_path("client")]);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
@@ -45,7 +45,7 @@ fn run_in_1_gib(arguments: &[&str], line_text: LineText, max_lines: u64) -> Outc
 
     let mut line_count = 0;
     while line_count < max_lines {
-        let line = format!("12:00:01.000 node_1 t1  FOLLOWER  {}", line_text(line_count));
+        let line = format!("12:00:01.000 node_1 {}", line_text(line_count));
         if writeln!(input, "{line} {}", marker.next(&line)).is_err() {
             break;
         }
@@ -58,40 +58,50 @@ fn run_in_1_gib(arguments: &[&str], line_text: LineText, max_lines: u64) -> Outc
 }
 
 fn long_text(number: u64) -> String {
-    format!("CLIENT     {number} {}", "ü".repeat(30_000))
+    format!("t1  FOLLOWER  CLIENT     {number} {}", "ü".repeat(30_000))
 }
 
 /// The same key write again and again, so that each line is a violation.
 fn repeated_write(_: u64) -> String {
-    format!("COMMIT     1@1 put \"Schlüssel\" \"{}\"", "x".repeat(240))
+    format!("t1  FOLLOWER  COMMIT     1@1 put \"Schlüssel\" \"{}\"", "x".repeat(240))
 }
 
 fn damaged_line(number: u64) -> String {
-    format!("DAMAGED    {number:0>300}")
+    format!("t1  FOLLOWER  DAMAGED    {number:0>300}")
 }
 
 /// An APPEND and a COMMIT line for each entry.
 fn appended_string(number: u64) -> String {
     let index = number / 2 + 1;
     if number.is_multiple_of(2) {
-        format!("APPEND     {index}@1 \"SET {index}\" from leader node_2")
+        format!("t1  FOLLOWER  APPEND     {index}@1 \"SET {index}\" from leader node_2")
     } else {
-        format!("COMMIT     {index}@1 \"SET {index}\"")
+        format!("t1  FOLLOWER  COMMIT     {index}@1 \"SET {index}\"")
     }
 }
 
+fn new_term(number: u64) -> String {
+    let (old, new) = (number + 1, number + 2);
+    format!("t{new:<2} FOLLOWER  TERM       t{old} -> t{new}: node_2 is at t{new}")
+}
+
+fn new_term_with_long_reason(number: u64) -> String {
+    format!("{}, {}", new_term(number), "ü".repeat(100))
+}
+
 fn heartbeat(_: u64) -> String {
-    "HEARTBEAT  received from leader node_2".to_owned()
+    "t1  FOLLOWER  HEARTBEAT  received from leader node_2".to_owned()
 }
 
 #[test]
 #[ignore = "long"]
 fn endless_input_is_refused_and_slightly_less_is_accepted() {
-    let cases: [(&[&str], LineText, i32); 4] = [
+    let cases: [(&[&str], LineText, i32); 5] = [
         (&["verify"], long_text, 3),
         (&["verify"], repeated_write, 1),
         (&["columns", "--raw"], long_text, 0),
         (&["columns", "--raw"], damaged_line, 0),
+        (&["columns", "--raw"], new_term_with_long_reason, 0),
     ];
     for (arguments, line_text, exit_code) in cases {
         let endless = run_in_1_gib(arguments, line_text, u64::MAX);
@@ -130,8 +140,10 @@ fn page_with_too_much_text_is_refused() {
 #[test]
 #[ignore = "long"]
 fn two_million_short_lines_are_accepted() {
-    for (arguments, exit_code) in [(&["verify"][..], 3), (&["columns", "--raw"], 0)] {
-        let outcome = run_in_1_gib(arguments, heartbeat, 1_999_999);
+    let cases: [(&[&str], LineText, i32); 3] =
+        [(&["verify"], heartbeat, 3), (&["verify"], new_term, 3), (&["columns", "--raw"], heartbeat, 0)];
+    for (arguments, line_text, exit_code) in cases {
+        let outcome = run_in_1_gib(arguments, line_text, 1_999_999);
         assert_eq!(outcome.exit_code, Some(exit_code), "{arguments:?}: {}", outcome.stderr);
     }
 }

@@ -9,13 +9,14 @@
 //! The constants are upper bounds for a 64-bit system, in bytes. tests/nodes/commands/memory_limit.rs compares the
 //! estimates with real processes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 
 use super::merged::Logs;
 use super::ordering::LogLine;
 use super::parsed::{Hole, ParsedLine};
 use crate::event::mark::RunId;
+use crate::event::order::{Cause, shows};
 use crate::event::{EntryText, Event, EventKind, Reason, Span, StartSettings};
 use crate::types::{DiskId, EntryId, NodeId, Term};
 
@@ -26,9 +27,10 @@ const PROGRAM_BYTES: usize = 36 << 20;
 /// The two reference counts of an `Arc`.
 const ARC_BYTES: usize = 16;
 
-/// Phase 1: the lists that group and sort the lines, for each line and for each process.
+/// Phase 1: the lists that group and sort the lines, for each line, each process, and each different [`Cause`].
 const SORTING_BYTES_PER_LINE: usize = 132;
 const SORTING_BYTES_PER_PROCESS: usize = 700;
+const SORTING_BYTES_PER_CAUSE: usize = 130;
 /// Phase 1: an element of the list of holes, of the lists of the lines' texts, and of the set of appended strings.
 const BYTES_PER_HOLE: usize = 96;
 const BYTES_PER_TEXT: usize = 32;
@@ -37,11 +39,15 @@ const BYTES_PER_STRING: usize = 60;
 /// Phase 2: one slot in each hash table of checksums, and in each of texts. It includes a table's copy while it grows.
 const BYTES_PER_CHECKSUM_SLOT: usize = 222;
 const BYTES_PER_TEXT_SLOT: usize = 50;
-/// Phase 2: what the audit keeps about a node's vote in a term, a term with entries, a process, and a data directory.
-const BYTES_PER_VOTE: usize = 500;
-const BYTES_PER_TERM: usize = 1300;
+/// Phase 2: what the audit keeps about each of these.
+const BYTES_PER_VOTE: usize = 260;
+const BYTES_PER_TERM_OF_NODE: usize = 260;
+const BYTES_PER_TERM_WITH_ENTRIES: usize = 1300;
 const BYTES_PER_PROCESS: usize = 800;
 const BYTES_PER_DISK: usize = 4000;
+
+/// How many causes the estimate remembers. One that it has forgotten is counted again.
+const MAX_RECENT_CAUSES: usize = 1000;
 
 /// The error for input that would need too much memory.
 #[derive(Debug, PartialEq, Eq)]
@@ -65,13 +71,15 @@ pub struct ReadingMemory {
     other_bytes: usize,
     /// The process and the sequence number of each node's latest line, or `None` if that line has no mark.
     latest_lines: BTreeMap<NodeId, Option<(RunId, u64)>>,
+    /// A hash set keeps its allocation when it is cleared. A tree would leave gaps between the events.
+    recent_causes: HashSet<Cause>,
 }
 
 impl ReadingMemory {
     pub fn add_line(&mut self, line: &ParsedLine) {
         self.other_bytes += SORTING_BYTES_PER_LINE;
         if let Some(event) = &line.event {
-            self.event_bytes += event_bytes(event);
+            self.add_event(event);
         }
         if line.is_start() {
             self.other_bytes += SORTING_BYTES_PER_PROCESS;
@@ -83,6 +91,18 @@ impl ReadingMemory {
         let previous = self.latest_lines.insert(line.node, position);
         if previous != Some(expected_previous) || line.event.is_none() {
             self.add_hole();
+        }
+    }
+
+    fn add_event(&mut self, event: &Event) {
+        self.event_bytes += event_bytes(event);
+
+        let Some(reported) = shows(event) else { return };
+        if self.recent_causes.insert(reported.cause) {
+            self.other_bytes += SORTING_BYTES_PER_CAUSE;
+        }
+        if self.recent_causes.len() > MAX_RECENT_CAUSES {
+            self.recent_causes.clear();
         }
     }
 
@@ -131,18 +151,20 @@ impl Logs {
 
 fn audit_bytes(lines: &[LogLine]) -> usize {
     let process_count = lines.iter().filter(|line| line.is_first).count();
+    let vote_count = lines.iter().filter(|line| shows_vote(&line.event)).count();
 
-    // A cluster without a START line counts as one with an unknown disk.
+    // `None` counts as a disk too. It stands for the cluster's own tables, which exist even without a START line.
     let disk_counts = distinct_counts(lines, |event| vec![own_disk(event)]);
-    let vote_counts = distinct_counts(lines, |event| vec![(event.node, event.term)]);
-    let term_counts = distinct_counts(lines, terms_with_entries);
+    let node_term_counts = distinct_counts(lines, |event| vec![(event.node, event.term)]);
+    let entry_term_counts = distinct_counts(lines, terms_with_entries);
     let checksum_counts = distinct_counts(lines, |event| Vec::from_iter(span_of(event).map(|span| span.last)));
     let text_counts = distinct_counts(lines, shown_entries);
 
     BYTES_PER_PROCESS * process_count
+        + BYTES_PER_VOTE * vote_count
         + BYTES_PER_DISK * disk_counts.into_iter().sum::<usize>()
-        + BYTES_PER_VOTE * vote_counts.into_iter().sum::<usize>()
-        + BYTES_PER_TERM * term_counts.into_iter().sum::<usize>()
+        + BYTES_PER_TERM_OF_NODE * node_term_counts.into_iter().sum::<usize>()
+        + BYTES_PER_TERM_WITH_ENTRIES * entry_term_counts.into_iter().sum::<usize>()
         + BYTES_PER_CHECKSUM_SLOT * checksum_counts.into_iter().map(hash_table_slots).sum::<usize>()
         + BYTES_PER_TEXT_SLOT * text_counts.into_iter().map(hash_table_slots).sum::<usize>()
 }
@@ -165,6 +187,17 @@ fn distinct_counts<T: Ord>(lines: &[LogLine], values_of: fn(&Event) -> Vec<T>) -
 /// A `HashMap` doubles its slots when seven eighths of them are in use.
 fn hash_table_slots(len: usize) -> usize {
     (len * 8).div_ceil(7).next_power_of_two()
+}
+
+/// Pre-votes do not count, because the audit does not keep them.
+fn shows_vote(event: &Event) -> bool {
+    matches!(
+        event.fact,
+        EventKind::VotedForItself { .. }
+            | EventKind::Granted { pre: false, .. }
+            | EventKind::Denied { pre: false, .. }
+            | EventKind::Received { pre: false, .. }
+    )
 }
 
 fn span_of(event: &Event) -> Option<&Span> {

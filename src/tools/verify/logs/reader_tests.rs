@@ -34,6 +34,15 @@ fn memory_is_limited_for_long_lines_and_for_short_ones() {
     }
 }
 
+#[test]
+fn each_new_term_counts_towards_the_memory() {
+    let vote = |term| format!("12:00:09.000 node_1 t{term} FOLLOWER  VOTE       granted to node_2 #6cygh\n");
+    let reader = || LogReader { memory: ReadingMemory::with_free_bytes(480_000), ..LogReader::new() };
+
+    assert_eq!(error_after(reader(), &vote(1).repeat(1000)), "");
+    assert!(error_after(reader(), &String::from_iter((1..=1000).map(vote))).contains("OutOfRoom"));
+}
+
 /// The 1000 entries fit while they are read, but their tables do not.
 #[test]
 fn memory_for_the_check_is_limited() {
