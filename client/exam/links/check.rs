@@ -84,7 +84,7 @@ mod tests {
     use super::*;
     use crate::exam::links::list::parse_list;
     use crate::exam::links::test_links::{BEST_MOVES, link_variants, outlook_redirect, solution_link, wrap};
-    use crate::timing::{assert_linear_time, cpu_time};
+    use crate::exam::links::timing::{assert_linear_time, cpu_time};
 
     fn find_submissions(text: &str) -> Vec<Submission> {
         parse_list(text).unwrap().submissions

@@ -18,6 +18,9 @@ mod scan;
 mod table;
 #[cfg(test)]
 mod test_links;
+#[cfg(test)]
+#[path = "../../../tests/test_util/timing.rs"]
+mod timing;
 mod unreadable;
 mod wrapped;
 
