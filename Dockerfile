@@ -1,6 +1,6 @@
 # One image for the nodes and the client. Once the two base images are pulled, the build needs no network access.
 # It does not require BuildKit. The base images have their full names, because Podman does not assume Docker Hub.
-FROM docker.io/library/rust:1.95-slim-bookworm AS build
+FROM docker.io/library/rust:1.100-slim-bookworm AS build
 WORKDIR /raft-lab
 # .dockerignore selects the files.
 COPY . .

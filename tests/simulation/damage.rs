@@ -199,10 +199,8 @@ impl SimDisk {
 
         let mut bytes = if let Some(damaged_bytes) = &self.damaged_committed_file {
             damaged_bytes.clone()
-        } else if let Some(saved_commit) = self.saved_commit {
-            committed::encode(saved_commit).into_bytes()
         } else {
-            return None;
+            committed::encode(self.saved_commit?).into_bytes()
         };
 
         match mutant {

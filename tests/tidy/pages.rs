@@ -30,8 +30,8 @@ fn warning_precedes_every_command_that_deletes() {
     for (path, text) in pages() {
         // Prose and code blocks alternate.
         let parts = Vec::from_iter(text.split("```"));
-        for pair in parts.chunks_exact(2) {
-            let (prose, block) = (pair[0], pair[1]);
+        let (pairs, _) = parts.as_chunks();
+        for [prose, block] in pairs {
             let Some(command) = block.lines().find(|line| deletes_something(line)) else { continue };
             block_count += 1;
 

@@ -204,10 +204,8 @@ impl<'a> Client<'a> {
 
         // A client may read slowly, unless it holds a permit that another client is waiting for.
         let is_slow = reply_started.elapsed() > PAGE_WRITE_TIMEOUT;
-        if is_slow && self.read_permit.as_ref().is_some_and(Permit::has_waiters) {
-            return false;
-        }
-        true
+        let delays_others = is_slow && self.read_permit.as_ref().is_some_and(Permit::has_waiters);
+        !delays_others
     }
 
     /// Makes the client a *watcher*: streams the node's printed lines until it disconnects or falls too far behind.
