@@ -103,25 +103,25 @@ fn with_timed_out_check(fd: i32, call: impl FnOnce() -> isize) -> isize {
 
 /// Returns how many of `count` bytes a write accepts. A partial write ends inside a character, if there is one that has
 /// several bytes, and otherwise in the middle.
-fn accepted_count(bytes: *const u8, count: usize) -> usize {
+fn accepted_count(bytes: *const c_void, count: usize) -> usize {
     if count < 2 || !imitates("partial-writes") {
         return count;
     }
     // SAFETY: the caller of the write passes `count` valid bytes.
-    let bytes = unsafe { std::slice::from_raw_parts(bytes, count) };
+    let bytes = unsafe { std::slice::from_raw_parts(bytes.cast::<u8>(), count) };
     let is_continuation_byte = |at: &usize| bytes[*at] & 0xc0 == 0x80;
     (count / 2..count).chain(1..count / 2).find(is_continuation_byte).unwrap_or(count / 2)
 }
 
-interpose!(fn write(fd: i32, bytes: *const u8, count: usize) -> isize = |original| {
+interpose!(fn write(fd: i32, bytes: *const c_void, count: usize) -> isize = |original| {
     original(fd, bytes, accepted_count(bytes, count))
 });
 
-interpose!(fn send(fd: i32, bytes: *const u8, count: usize, flags: i32) -> isize = |original| {
+interpose!(fn send(fd: i32, bytes: *const c_void, count: usize, flags: i32) -> isize = |original| {
     with_timed_out_check(fd, || original(fd, bytes, accepted_count(bytes, count), flags))
 });
 
-interpose!(fn recv(fd: i32, bytes: *mut u8, count: usize, flags: i32) -> isize = |original| {
+interpose!(fn recv(fd: i32, bytes: *mut c_void, count: usize, flags: i32) -> isize = |original| {
     with_timed_out_check(fd, || original(fd, bytes, count, flags))
 });
 
@@ -168,7 +168,7 @@ interpose!(fn rename(from: *const c_char, to: *const c_char) -> i32 = |original|
 static IS_READING_STDIN: AtomicBool = AtomicBool::new(false);
 
 // Sets `IS_READING_STDIN` for the duration of a read from stdin. `isatty` below uses the flag.
-interpose!(fn read(fd: i32, bytes: *mut u8, count: usize) -> isize = |original| {
+interpose!(fn read(fd: i32, bytes: *mut c_void, count: usize) -> isize = |original| {
     IS_READING_STDIN.fetch_or(fd == 0, Relaxed);
     let result = original(fd, bytes, count);
     IS_READING_STDIN.fetch_and(fd != 0, Relaxed);
