@@ -10,9 +10,11 @@ RUN cargo build --release --locked --offline --bin node \
  && cargo rustc --release --locked --offline --bin client -- -C opt-level=0 -C debug-assertions=off
 
 FROM docker.io/library/debian:bookworm-slim
-# Create /data owned by `raft`: a new named volume inherits that owner.
+# A new named volume inherits the owner of its directory: /data for the data, and /output for the log output.
+# /runs is for `client cluster`. Everyone may read /output, because commands that write files run with `-u`.
 RUN useradd --uid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nologin raft \
- && install -d -o raft -g raft -m 750 /data
+ && install -d -o raft -g raft -m 750 /data /runs \
+ && install -d -o raft -g raft -m 755 /output
 COPY --from=build /raft-lab/target/release/node /raft-lab/target/release/client /usr/local/bin/
 USER raft
 # RAFT_LAB_IMAGE makes the client suggest Docker commands in its messages.

@@ -10,16 +10,18 @@ x-node: &node
   init: true
   # Docker forwards lookups of a stopped node's name to the upstream DNS server. Make them fail quickly.
   dns_opt: ["timeout:1", "attempts:1"]
-  # By default, some engines keep all output, and others only a few MB. See "Size" in client/docs/log.md.
+  # For `docker compose logs`. By default, some engines keep all output, and others only a few MB.
   # Per node, a week of heartbeats takes 60 MB, and 50,000 short strings take up to 45 MB.
   logging: { driver: json-file, options: { max-size: "50m", max-file: "4" } }
 
-# The format of the log output, for the nodes and for `lab`.
+# The log output, for the nodes and for `lab`.
 x-output: &output
   # Force colours: a person reads the output, although a container's output is not a terminal.
   COLOR: ${COLOR:-always}
   NO_COLOR: ${NO_COLOR:-}
   MARKS: ${MARKS:-on}
+  # The nodes also keep their output in the volume `output`. See "Runs" in client/docs/log.md.
+  RUNS_DIR: /output
 
 x-settings: &settings
   <<: *output
@@ -50,21 +52,21 @@ services:
     container_name: node_1
     hostname: node_1
     environment: { <<: *settings, NODE_ID: 1 }
-    volumes: ["node_1:/data"]
+    volumes: ["node_1:/data", "output:/output"]
 
   node_2:
     <<: *node
     container_name: node_2
     hostname: node_2
     environment: { <<: *settings, NODE_ID: 2 }
-    volumes: ["node_2:/data"]
+    volumes: ["node_2:/data", "output:/output"]
 
   node_3:
     <<: *node
     container_name: node_3
     hostname: node_3
     environment: { <<: *settings, NODE_ID: 3 }
-    volumes: ["node_3:/data"]
+    volumes: ["node_3:/data", "output:/output"]
 
   node_4:
     <<: *node
@@ -72,7 +74,7 @@ services:
     container_name: node_4
     hostname: node_4
     environment: { <<: *settings, NODE_ID: 4 }
-    volumes: ["node_4:/data"]
+    volumes: ["node_4:/data", "output:/output"]
 
   node_5:
     <<: *node
@@ -80,14 +82,15 @@ services:
     container_name: node_5
     hostname: node_5
     environment: { <<: *settings, NODE_ID: 5 }
-    volumes: ["node_5:/data"]
+    volumes: ["node_5:/data", "output:/output"]
 
   # No depends_on, because `run --rm client` would then restart deliberately stopped nodes. No CLUSTER_SIZE, because
   # the client gets the size from the nodes.
   client:
     <<: *client
     container_name: client
-    environment: { HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
+    environment: { HTTP_PORTS: "${HTTP_PORTS:-12341-12343}", RUNS_DIR: /output }
+    volumes: ["output:/output"]
     command: ["demo", "--at-start"]
 
   # The target of `docker exec lab client …`, which avoids the seconds that `run --rm client` takes to start. It
@@ -96,15 +99,23 @@ services:
   # Since Compose 2.39, `up` stops showing the output of a manually restarted container, so `watch --restarted` relays
   # that output. Compose 1 shows it itself, so the command skips `watch` if COMPOSE_PROJECT_NAME is unset, as it is in
   # Compose 1. The container keeps running if `watch` exits.
+  #
+  # `keep-run-open` makes the run continue while all nodes are stopped.
   lab:
     <<: *node
     container_name: lab
     hostname: lab
     environment: { <<: *output, HTTP_PORTS: "${HTTP_PORTS:-12341-12343}" }
+    # Makes a changed setting replace lab together with the nodes, so that it keeps no relayed lines of an earlier run.
+    labels: *settings
+    volumes: ["output:/output"]
     command:
       - sh
       - -c
-      - test -z "${COMPOSE_PROJECT_NAME:-}" || CLUSTER_SIZE="${CLUSTER_SIZE:-3}" client watch --restarted; exec sleep infinity
+      - |
+        client keep-run-open &
+        test -z "${COMPOSE_PROJECT_NAME:-}" || CLUSTER_SIZE="${CLUSTER_SIZE:-3}" client watch --restarted
+        exec sleep infinity
     healthcheck: { test: ["CMD", "true"] }
 
   # Reachable only from this machine. Docker fails if a host port is taken, so the defaults are uncommon ports
@@ -131,3 +142,4 @@ volumes:
   node_3:
   node_4:
   node_5:
+  output:

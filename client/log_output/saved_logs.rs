@@ -6,18 +6,19 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::BufReader;
+use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
+use raft_lab::runs::Run;
 use raft_lab::stdio;
 use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
 
+use super::kept_runs::{self, CHECK_COMMAND};
 use crate::terminal::container;
+use crate::terminal::options::Arguments;
 use crate::terminal::output::Failure;
 
-/// The command that checks the log output of a running cluster.
-const CHECK_COMMAND: &str = "docker compose logs | docker exec -i lab client verify -";
-/// Stands in for the command that saves the log output. If the containers are gone, that command empties `run.log`.
+/// Stands in for the command that saves the log output, which differs with and without Docker.
 const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verify.md";
 /// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
 /// the image, which keeps the command's output out of `docker compose up`.
@@ -27,14 +28,60 @@ const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v 
 pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII text in pipes and files. If you used it, \
                                  run the command with | or > again inside cmd /c \"...\"";
 
-/// Reads and parses the named files. The name `-` means standard input.
-pub fn read_saved_logs(names: &[String]) -> Result<Logs, Failure> {
-    let reader = read_files(LogReader::new(), names)?;
-    Ok(reader.finish())
+/// The log output that a command reads.
+pub enum Input<'a> {
+    /// The name `-` means standard input.
+    Files(&'a [String]),
+    KeptRun(Run),
 }
 
-/// Passes the named files to `reader`, and returns it.
-pub fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Failure> {
+impl<'a> Input<'a> {
+    /// Returns the files among the arguments. If there are none, selects a run that the nodes have kept.
+    pub fn from_arguments(command: &str, arguments: &'a Arguments) -> Result<Input<'a>, Failure> {
+        if arguments.positional.is_empty() {
+            let run = kept_runs::select(command, arguments)?;
+            return Ok(Input::KeptRun(run));
+        }
+
+        if arguments.has("--run") {
+            return Err(Failure::Usage("--run cannot be used with a file".to_string()));
+        }
+        Ok(Input::Files(&arguments.positional))
+    }
+
+    /// Passes the input to `reader`, and returns it.
+    pub fn read(&self, reader: LogReader) -> Result<LogReader, Failure> {
+        match self {
+            Input::Files(names) => read_files(reader, names),
+            Input::KeptRun(run) => read_run(reader, run),
+        }
+    }
+
+    /// Formats the error for input that has no valid log lines, and suggests a fix.
+    pub fn no_lines_error(&self, logs: &Logs) -> String {
+        match self {
+            Input::Files(_) => no_lines_in_files_error(logs),
+            Input::KeptRun(run) => {
+                format!("run {} has no log lines; look for an error in the nodes' own output", run.number)
+            }
+        }
+    }
+}
+
+fn read_run(mut reader: LogReader, run: &Run) -> Result<LogReader, Failure> {
+    let names = run.file_names().map_err(|error| kept_runs::read_error(&run.dir, &error))?;
+    for name in names {
+        let path = run.dir.join(&name);
+        match File::open(&path) {
+            Ok(file) => reader.read(&name, BufReader::new(file)).map_err(to_failure)?,
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(kept_runs::read_error(&path, &error)),
+        }
+    }
+    Ok(reader)
+}
+
+fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Failure> {
     for (index, name) in names.iter().enumerate() {
         let earlier_names = &names[..index];
         if earlier_names.contains(name) {
@@ -79,8 +126,7 @@ fn to_failure(error: Unreadable) -> Failure {
     Failure::Usage(message)
 }
 
-/// Formats the error for input that has no valid log lines, and suggests a fix.
-pub fn no_lines_error(logs: &Logs) -> String {
+fn no_lines_in_files_error(logs: &Logs) -> String {
     // `run_on` locates text whose newlines were lost.
     if let Some(place) = logs.run_on {
         let location = logs.format_place(place);
@@ -94,21 +140,20 @@ pub fn no_lines_error(logs: &Logs) -> String {
     }
 
     let file_names = logs.files.join(", ");
-    let compose_advice = format!(
-        "Check a running cluster with `{CHECK_COMMAND}`. `docker compose down` and a start with new settings both \
-         discard the output"
+    let advice = format!(
+        "To check the newest run, give no file: `{CHECK_COMMAND}`, or `client verify` without Docker; {SAVE_HINT}"
     );
 
     // Without containers, `docker compose logs` prints nothing, or one line of its own.
     if logs.skipped <= 1 {
-        return format!("{file_names} contains no log lines. {compose_advice}; {SAVE_HINT}");
+        return format!("{file_names} contains no log lines. {advice}");
     }
 
     // The input has other text, whose origin is unknown.
     format!(
         "{file_names} contains no log lines. If the nodes could not start, look for their error messages in that \
-         input. {compose_advice}. The short format of `client cluster` and `client watch`, and the table of `client \
-         columns`, cannot be read. `client cluster` says where it saves the full log output; {SAVE_HINT}"
+         input. The short format of `client cluster` and `client watch`, and the table of `client columns`, cannot be \
+         read. {advice}"
     )
 }
 

@@ -188,7 +188,7 @@ fn nodes_where(statuses: &[&NodeStatus], has_problem: fn(&NodeStatus) -> bool) -
 fn stopped_majority_help(runner: Runner, stopped: &[NodeId], cluster_size: usize) -> String {
     if stopped.len() == cluster_size {
         let how_to_start = match runner {
-            // A plain `up` replaces containers that were started with other settings, which deletes their output.
+            // A plain `up` would replace containers that were started with other settings, such as five nodes.
             Runner::Compose => "If the cluster is stopped, run `docker compose up -d --no-recreate`",
             Runner::ClientCluster => "Run `client cluster`; if it is already running, type `start N` in its terminal",
             Runner::Local | Runner::Other => "Check the addresses, or start the nodes",

@@ -58,11 +58,6 @@ impl TempDir {
             Err(Failure::Failed(format!("cannot create a temporary directory: {}", line.trim_end())))
         }
     }
-
-    /// Keeps the directory, by killing the cleanup process. `Drop` still runs, but has nobody left to do the deletion.
-    pub fn persist(mut self) {
-        let _ = self.cleanup_process.kill();
-    }
 }
 
 impl Drop for TempDir {
@@ -127,8 +122,9 @@ pub fn run_cleanup_process() -> Result<(), Failure> {
     Ok(())
 }
 
-/// On Unix, all users share the temporary directory. On Windows, each has a private one.
-fn create_private_dir(dir: &Path) -> io::Result<()> {
+/// On Unix, only this user can enter the new directory. On Windows, it inherits the permissions of its parent, and each
+/// user has a private temporary directory.
+pub fn create_private_dir(dir: &Path) -> io::Result<()> {
     #[cfg_attr(not(unix), allow(unused_mut))]
     let mut builder = fs::DirBuilder::new();
     #[cfg(unix)]

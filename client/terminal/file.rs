@@ -277,7 +277,7 @@ fn replace_atomically(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Creates a new file. On Unix, only this user can read it.
-pub fn create_private_file(path: &Path) -> io::Result<File> {
+fn create_private_file(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);
     #[cfg(unix)]

@@ -8,13 +8,13 @@ use std::fs::{self, OpenOptions};
 use std::io::{self, Cursor, Seek, SeekFrom, Write};
 use std::iter;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::log_scan::{BaseSource, scan_file};
 use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, trim_trailing_nuls};
 use super::recover::{Recovered, Replay};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
+pub(super) use crate::test_util::TempDir;
 use crate::test_util::{assert_linear_time, cpu_time};
 use crate::types::{ClientId, Command, DiskId, Entry, EntryId, NodeId, Persistent, Record, Session, SnapshotMeta};
 
@@ -22,30 +22,13 @@ pub(super) const NODE: NodeId = NodeId(1);
 pub(super) const CLUSTER_SIZE: u64 = 3;
 pub(super) const OWNER: Owner = Owner { node: NODE, size: CLUSTER_SIZE, disk: DiskId(0x9f3a_01c2_d4e5_f607) };
 
-/// A temporary directory that is removed on drop.
-pub(super) struct TempDir(pub(super) PathBuf);
-
 impl TempDir {
-    pub(super) fn new() -> TempDir {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
-        let name = format!("raft-lab-disk-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
-        let path = std::env::temp_dir().join(name);
-        fs::create_dir_all(&path).unwrap();
-        TempDir(path)
-    }
-
     fn wal(&self) -> PathBuf {
         self.0.join("wal.1")
     }
 
     pub(super) fn open(&self) -> Result<Opened, DiskError> {
         open(&self.0, NODE, CLUSTER_SIZE)
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 

@@ -11,6 +11,9 @@ use super::EntryText;
 use super::template::{TemplateField, template_table};
 use crate::types::{EntryId, NodeId};
 
+/// A line of its own in kept or saved log output. Marks cannot reveal that a process's last lines are missing.
+pub(crate) const LINES_LOST: &str = "raft-lab: this run lacks lines";
+
 /// The beginning of a free text in a log line. An explanation or a repeat count may follow it. Each variant's comment
 /// starts with the type of that line.
 #[derive(Clone, Debug, PartialEq, Eq)]

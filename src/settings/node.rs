@@ -22,7 +22,7 @@ use crate::settings::cluster::{Cluster, LIST_SYNTAX, check_address, quote_input}
 use crate::settings::flags;
 use crate::settings::raw::RawValues;
 use crate::settings::table::{SETTINGS, STOP_WITH_STDIN};
-use crate::text::{number, str_enum};
+use crate::text::{MAX_NUMBER, number, str_enum};
 use crate::types::NodeId;
 use crate::types::field::named_node;
 
@@ -79,6 +79,10 @@ pub struct Settings {
     /// Whether each line on standard output ends with a *mark*, such as `#14qztk`. A mark holds the line's number and
     /// checksum, with which `client verify` detects edited or missing lines in saved output.
     pub marks: bool,
+    /// Where to keep the log output, with one subdirectory per run.
+    pub runs_dir: Option<PathBuf>,
+    /// The run that the node joins. If `None`, it joins the current one.
+    pub run_number: Option<u64>,
     /// Makes the node exit when its standard input is closed. A program that spawns nodes uses this, so that they do
     /// not outlive it.
     pub stop_with_stdin: bool,
@@ -182,6 +186,11 @@ fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result
     let color = resolve_color(values, no_color)?;
     let faults = values.parse("--faults", parse_on_off)?;
     let marks = values.parse("--marks", parse_on_off)?;
+    let runs_dir = values.parse_optional("--runs-dir", parse_directory)?;
+    let run_number = values.parse_optional("--join-run", |value| whole_number(value, 1..=MAX_NUMBER, "a number"))?;
+    if run_number.is_some() && runs_dir.is_none() {
+        return Err(format!("{} needs --runs-dir (RUNS_DIR)", values.source("--join-run")));
+    }
 
     Ok(Settings {
         id,
@@ -195,6 +204,8 @@ fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result
         color,
         faults,
         marks,
+        runs_dir,
+        run_number,
         stop_with_stdin,
     })
 }
@@ -342,6 +353,15 @@ impl Settings {
             pre_vote: self.pre_vote,
             faults: self.faults,
         }
+    }
+
+    /// Returns the settings that all nodes of a run share, as text. The list of runs shows the first line.
+    pub fn run_settings(&self) -> String {
+        let size = self.cluster.size();
+        let noun = if size == 1 { "node" } else { "nodes" };
+        let pre_vote = if self.pre_vote { "on" } else { "off" };
+        let summary = self.summary();
+        format!("{size} {noun}, pre-vote {pre_vote}\n{summary}, snapshot at {} bytes\n", self.snapshot_log_bytes)
     }
 }
 

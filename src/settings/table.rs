@@ -18,7 +18,7 @@ pub(super) struct Setting {
     help: &'static str,
 }
 
-pub(super) const SETTINGS: [Setting; 12] = [
+pub(super) const SETTINGS: [Setting; 14] = [
     Setting {
         flag: "--id",
         variable: "NODE_ID",
@@ -105,6 +105,21 @@ pub(super) const SETTINGS: [Setting; 12] = [
         placeholder: "on|off",
         default: "on",
         help: "End each line with a checksum such as #17zena, for `client verify`",
+    },
+    Setting {
+        flag: "--runs-dir",
+        variable: "RUNS_DIR",
+        placeholder: "DIRECTORY",
+        default: "none",
+        help: "Also keep the log output in this directory, which the nodes share. Each\n      \
+               start of the cluster gets a numbered subdirectory, called a run",
+    },
+    Setting {
+        flag: "--join-run",
+        variable: "JOIN_RUN",
+        placeholder: "N",
+        default: "the current run",
+        help: "Add the log output to this existing run; used by `client cluster`",
     },
 ];
 

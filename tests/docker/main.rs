@@ -121,7 +121,7 @@ fn three_node_cluster_works() {
             http_api_works_and_is_published_on_localhost_only,
             data::lost_disk_is_readmitted,
             port_conflict_affects_only_web_service,
-            log_survives_compose_down,
+            log_and_output_survive_compose_down,
             data::restore_returns_to_the_backup,
             readme_scenarios_pass,
             readme::walk_through_works_without_pre_vote,
@@ -372,11 +372,19 @@ fn cluster_recovers_when_node_addresses_change(cluster: &ComposeCluster) {
     cluster.assert_replicated(&THREE_NODES, &["together"]);
 }
 
-fn log_survives_compose_down(cluster: &ComposeCluster) {
+fn log_and_output_survive_compose_down(cluster: &ComposeCluster) {
     cluster.run_client(&["append", "kept"]);
     run_ok(&mut compose(&["down"]));
     run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3", "lab"]));
     cluster.assert_replicated(&THREE_NODES, &["SET 5", "kept"]);
+
+    // `up` has begun a new run, which goes on even if all nodes are stopped.
+    docker(&[&["container", "stop"], &THREE_NODES[..]].concat());
+    docker(&[&["container", "start"], &THREE_NODES[..]].concat());
+    wait_for("the second run has both starts of each node", || {
+        (cluster.run_client(&["columns", "--raw", "--run", "2"]).matches(" START ").count() == 6).then_some(())
+    });
+    assert!(cluster.run_client(&["columns", "--raw", "--run", "1"]).contains("\"kept\" from client"));
 }
 
 fn cluster_tolerates_two_stopped_nodes(cluster: &ComposeCluster) {
@@ -467,11 +475,9 @@ fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
         "exec 3<>/dev/tcp/web/8080; printf 'HEAD / HTTP/1.1\\r\\nHost: web:8080\\r\\n\\r\\n' >&3; head -1 <&3";
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
-    // With `--profile five`, the README's commands must check and save the log output of all five.
-    let [report, saved] = ["client verify -", "> run.log"].map(|part| {
-        let command = readme::command(part).replace("docker compose ", "docker compose --profile five ");
-        run_manual_command(command.trim_end_matches("> run.log"), "")
-    });
+    // The README's commands must check and save the log output of all five.
+    let [report, saved] = ["client verify", "> run.log"]
+        .map(|part| run_manual_command(readme::command(part).trim_end_matches("> run.log"), ""));
     assert!(report.contains(&format!(" lines from {} (", FIVE_NODES.join(", "))), "{report}");
     assert_eq!(saved.matches(" START ").count(), 5, "{saved}");
 }

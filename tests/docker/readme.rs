@@ -66,15 +66,17 @@ fn save_run() -> String {
     saved
 }
 
-/// Checks the log output, saves it, and checks the file, with the manual's commands. Both reports must list `runs`.
+/// Checks the log output, saves it, and checks the file, with the manual's commands. All reports must list `runs`.
 pub fn check_and_save(runs: &[&str]) {
-    let live_report = run_readme_command("client verify -");
+    let kept_report = run_readme_command("client verify");
+    let screen_report = run_manual_command(&page_command("client/docs/verify.md", "client verify -"), WORK_DIR);
     save_run();
     // Add the Compose labels by hand, to imitate an image built with BuildKit. These tests use the classic builder,
     // which omits them. The manual's command must clear the project label, or `compose up` would show the report.
     let docker_run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
     let check_file = page_command("client/docs/verify.md", "verify run.log");
-    for report in [live_report, run_manual_command(&check_file.replace("docker run", &docker_run), WORK_DIR)] {
+    let file_report = run_manual_command(&check_file.replace("docker run", &docker_run), WORK_DIR);
+    for report in [kept_report, screen_report, file_report] {
         for run in runs {
             assert!(report.contains(&format!("\nseen      {run}: ")), "no {run} in\n{report}");
         }
@@ -150,10 +152,13 @@ pub fn walk_through_works_without_pre_vote(cluster: &ComposeCluster) {
             docker(&["logs", "lab"]).contains(" COMMIT ").then_some(())
         });
     }
-    // The README saves the run after Ctrl-C, which stops all containers.
-    run_ok(&mut compose_with_default_timers(3, &["stop"]));
-    let output = save_run();
-    // `MARKS=off` removes the `#` line number and checksum from each log line.
-    assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND") && !output.contains('#'), "{output}");
+    // `MARKS=off` removes the `#` line number and checksum, but only from the screen.
+    let screen = run_ok(&mut compose_with_default_timers(3, &["logs", "node_1", "lab"]));
+    assert!(!screen.contains('#') && !screen.contains("PRE-CAND"), "{screen}");
+
     run_ok(&mut compose(command("down")));
+    let output = save_run();
+    assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND"), "{output}");
+    assert!(output.lines().all(|line| line.contains(" #")), "{output}");
+    assert!(run_readme_command("--run 1").contains("\nrun 1: "));
 }

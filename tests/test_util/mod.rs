@@ -1,12 +1,14 @@
-//! Helpers for the unit tests in `src`, to list fixtures, scale the number of random cases, and measure CPU time.
+//! Helpers for the unit tests in `src`, for fixtures, temporary directories, random cases and CPU time.
 
 #[cfg(feature = "client")] // most of the manual is in client/docs
 pub mod manual;
+mod temp_dir;
 mod timing;
 
 use std::path::Path;
 use std::{env, fs};
 
+pub use temp_dir::TempDir;
 pub use timing::{assert_linear_time, cpu_time};
 
 /// Lists a directory without its hidden files, which other programs add: macOS writes `.DS_Store` and `._NAME`.

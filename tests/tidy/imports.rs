@@ -11,8 +11,10 @@ use crate::project::{read, read_files};
 use crate::rust_source::{non_test_code, rust_paths, strip_comments, text_before, words};
 
 /// The library modules that the client may import. The `node` and `disk` modules must never be among them.
-const ALLOWED_CLIENT_IMPORTS: &[&str] =
-    &["program", "text", "types", "event", "verify", "settings", "wire", "session", "http", "play", "files", "stdio"];
+const ALLOWED_CLIENT_IMPORTS: &[&str] = &[
+    "program", "text", "types", "event", "verify", "settings", "wire", "session", "http", "play", "files", "stdio",
+    "runs",
+];
 
 /// Each module in `src/tools`, with the directories under `src` that it may import.
 const ALLOWED_TOOL_IMPORTS: &[(&str, &[&str])] = &[

@@ -6,11 +6,13 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 
 use raft_lab::program::{read_cluster_size, would_start_empty};
+use raft_lab::runs::Run;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::settings::node::parse_on_off;
 use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId, majority};
 
 use crate::local_node;
+use crate::log_output::kept_runs::LOCAL_RUNS_DIR;
 use crate::net::status::loopback_cluster;
 use crate::terminal::options::{Arguments, parse_integer};
 use crate::terminal::output::{Failure, print_stderr};
@@ -27,11 +29,13 @@ const MIN_BASE_PORT: u64 = 1024;
 pub struct ClusterConfig {
     /// The id and address of each node.
     pub cluster: Cluster,
-    /// Has one subdirectory per node. Without `--data-dir`, the path is empty until the caller replaces it with a
-    /// temporary directory.
+    /// Has one subdirectory per node. Without `--data-dir`, the path is empty until the caller replaces it with the
+    /// directory of the run.
     pub data_dir: PathBuf,
-    /// True without `--data-dir`.
-    pub is_data_dir_temporary: bool,
+    /// The run in which the nodes keep their log output. `None` until it has begun, or if it could not begin.
+    pub run: Option<Run>,
+    /// The settings with which to begin that run.
+    pub run_settings: String,
     /// The command-line flags that all nodes have in common.
     node_flags: Vec<String>,
     /// Whether the nodes accept fault injection commands.
@@ -52,7 +56,6 @@ impl ClusterConfig {
         let marks = arguments.value("--marks").unwrap_or("on");
         let shows_marks = parse_on_off(marks).map_err(|error| Failure::Usage(format!("--marks: {error}")))?;
         let data_dir = arguments.value("--data-dir").map(PathBuf::from).unwrap_or_default();
-        let is_data_dir_temporary = !arguments.has("--data-dir");
         let node_flags = collect_node_flags(arguments);
 
         // Validate the nodes' settings here, so that an error is reported once instead of by every node.
@@ -60,12 +63,18 @@ impl ClusterConfig {
         let node_settings = local_node::parse_node_settings("cluster", &first_node_arguments)?;
 
         let allows_faults = node_settings.faults;
-        Ok(ClusterConfig { cluster, data_dir, is_data_dir_temporary, node_flags, allows_faults, colors, shows_marks })
+        let run_settings = node_settings.run_settings();
+        Ok(ClusterConfig { cluster, data_dir, run: None, run_settings, node_flags, allows_faults, colors, shows_marks })
     }
 
     /// Returns the command-line arguments of the process for `node`.
     pub fn node_arguments(&self, node: NodeId) -> Vec<String> {
-        local_node::node_arguments(&self.cluster, node, &self.data_dir, &self.node_flags)
+        let mut arguments = local_node::node_arguments(&self.cluster, node, &self.data_dir, &self.node_flags);
+        if let Some(run) = &self.run {
+            // Name the run, because another cluster may begin a newer one in the same directory.
+            arguments.extend([format!("--runs-dir={LOCAL_RUNS_DIR}"), format!("--join-run={}", run.number)]);
+        }
+        arguments
     }
 
     /// Fails if a node's port is already in use. Called before any node starts.

@@ -3,7 +3,6 @@
 //! The parameter `page` is the cluster's web page, or the reason why it could not be served.
 
 use std::env;
-use std::path::Path;
 
 use raft_lab::settings::cluster::Cluster;
 
@@ -12,22 +11,20 @@ use crate::server::ClusterPage;
 use crate::terminal::runner::is_discoverable;
 use crate::terminal::shell;
 
-/// Returns the usage instructions, which are printed at startup and for the `help` command. `log_file` is the file to
-/// which the nodes' full log output is saved, if there is one.
-pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>, log_file: Option<&Path>) -> String {
-    let mut lines = vec![format!("data in {}", config.data_dir.display())];
-    if config.is_data_dir_temporary {
-        lines.push("this directory is temporary, and is deleted on exit, except after an error".to_string());
-        lines.push("to use a permanent directory, start the cluster with --data-dir DIR".to_string());
-    }
-    if let Some(log_file) = log_file {
-        lines.push(format!("full log output, for client verify, in {}", log_file.display()));
+/// Returns the usage instructions, which are printed at startup and for the `help` command.
+pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>) -> String {
+    let data_dir = config.data_dir.display();
+    let mut lines = vec![format!("data in {data_dir}")];
+    if let Some(run) = &config.run {
+        if run.dir == config.data_dir {
+            lines.push(format!("to continue with this data later, start with --data-dir {data_dir}"));
+        }
+        lines.push(format!("log output in {}; to check it, run client verify in this directory", run.dir.display()));
     }
 
     lines.extend(example_commands(config));
     lines.push(format!("more commands: {}", more_commands(config).join(", ")));
-    lines.push("commands to type here: stop 1, start 1, help. To stop the cluster, type quit".to_string());
-    lines.push("Ctrl-C stops the cluster too, but can lose the last lines of the log output".to_string());
+    lines.push("commands to type here: stop 1, start 1, help, quit. Ctrl-C stops the cluster too".to_string());
 
     match page {
         Ok(page) => lines.push(format!("the page of this run, for a browser: {}", page.address)),

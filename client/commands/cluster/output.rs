@@ -7,81 +7,56 @@
 //!
 //! The first line is a *message* of this command, and the second a node's *log line*.
 //!
-//! A terminal shows *rows* instead: the same events in the condensed format of `client watch`. In that case, the full
-//! lines are saved to a log file, which is kept after exit.
+//! A terminal shows *rows* instead: the same events in the condensed format of `client watch`.
 
-use std::env;
-use std::fs::File;
-use std::io::Write;
 use std::mem;
-use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::escape_controls;
-use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
+use super::config::ClusterConfig;
 use crate::commands::watch::LiveRows;
 use crate::log_output::feed::WatchedLine;
 use crate::log_output::throttle::{self, Throttle};
-use crate::terminal::file::create_private_file;
 use crate::terminal::output::{Failure, print_raw, repeat_on_terminal};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
 
-/// Collects log lines and messages, and writes them on [`ClusterOutput::flush`].
-pub struct ClusterOutput {
-    /// The full lines since the last flush.
-    full_lines: String,
-    destination: Destination,
-}
-
-enum Destination {
-    PipeOrFile { colors: bool },
-    Terminal(Box<TerminalOutput>),
+/// Each log line is passed twice: to [`ClusterOutput::print_full_lines`] when it arrives, and to
+/// [`ClusterOutput::push_rows`] once it is sorted. Each variant uses only one of the two.
+pub enum ClusterOutput {
+    FullLines(FullLines),
+    Rows(Box<TerminalOutput>),
 }
 
 impl ClusterOutput {
     /// On a terminal, `footer` is always shown in the bottom row.
-    pub fn new(colors: bool, footer: String) -> ClusterOutput {
-        let mut output = ClusterOutput { full_lines: String::new(), destination: Destination::PipeOrFile { colors } };
-        if !width::is_interactive() {
-            return output;
-        }
-
-        match TerminalOutput::create(colors, footer) {
-            Ok(terminal) => output.destination = Destination::Terminal(Box::new(terminal)),
-            Err(error) => output.push_message(&format!("{error}; showing the full log output instead")),
-        }
-        output
-    }
-
-    /// Returns the path of the log file, or `None` if the full lines go to standard output.
-    pub fn log_file(&self) -> Option<&Path> {
-        match &self.destination {
-            Destination::PipeOrFile { .. } => None,
-            Destination::Terminal(terminal) => Some(&terminal.log_path),
+    pub fn new(config: &ClusterConfig, footer: String) -> ClusterOutput {
+        // If the nodes cannot keep the full lines, the terminal is the only place for them.
+        if width::is_interactive() && config.run.is_some() {
+            let rows = LiveRows::with_input(config.colors, footer);
+            ClusterOutput::Rows(Box::new(TerminalOutput { rows, throttle: Throttle::default(), has_changed: false }))
+        } else {
+            let colors = config.colors;
+            ClusterOutput::FullLines(FullLines { text: String::new(), colors, shows_marks: config.shows_marks })
         }
     }
 
-    /// Adds log lines, each with the node that has printed it.
-    pub fn push_lines(&mut self, lines: Vec<(NodeId, WatchedLine)>) {
-        let colors = match self.destination {
-            Destination::PipeOrFile { colors } => colors,
-            // The full lines go to the log file, which never has colours.
-            Destination::Terminal(_) => false,
-        };
-
-        for (node, line) in &lines {
-            let mut prefix = format!("{node}  |");
-            if colors {
-                prefix = palette::paint(*node, &prefix);
-            }
-            self.full_lines.push_str(&prefix);
-            self.full_lines.push(' ');
-            line.write_to(&mut self.full_lines, colors);
+    /// Prints log lines, each with the node that it came from.
+    pub fn print_full_lines<'a>(
+        &mut self,
+        lines: impl Iterator<Item = (NodeId, &'a WatchedLine)>,
+    ) -> Result<(), Failure> {
+        let ClusterOutput::FullLines(full_lines) = self else { return Ok(()) };
+        for (node, line) in lines {
+            full_lines.push_line(node, line);
         }
+        full_lines.flush()
+    }
 
-        if let Destination::Terminal(terminal) = &mut self.destination {
+    /// Adds sorted log lines. They are shown at the next flush.
+    pub fn push_rows(&mut self, lines: Vec<(NodeId, WatchedLine)>) {
+        if let ClusterOutput::Rows(terminal) = self {
             terminal.push_lines(lines);
         }
     }
@@ -89,56 +64,86 @@ impl ClusterOutput {
     /// Adds a message from the client, as opposed to a node's log line. The message may span several lines.
     pub fn push_message(&mut self, message: &str) {
         for line in escape_controls(message).lines() {
-            let full_line = format!("client  | {line}\n");
-            self.full_lines.push_str(&full_line);
-            // If only standard output is redirected, the user still sees the message on the terminal.
-            repeat_on_terminal(&full_line);
-
-            if let Destination::Terminal(terminal) = &mut self.destination {
-                terminal.rows.push_message(line);
+            match self {
+                ClusterOutput::FullLines(full_lines) => full_lines.push_message(line),
+                ClusterOutput::Rows(terminal) => terminal.push_message(line),
             }
         }
     }
 
     /// Call this after the user has typed a line, because the terminal's echo has moved the cursor.
     pub fn handle_typed_line(&mut self) {
-        if let Destination::Terminal(terminal) = &mut self.destination {
+        if let ClusterOutput::Rows(terminal) = self {
             terminal.rows.handle_typed_line();
         }
     }
 
     pub fn flush(&mut self) -> Result<(), Failure> {
-        let full_lines = mem::take(&mut self.full_lines);
-        match &mut self.destination {
-            Destination::PipeOrFile { .. } => print_raw(&full_lines),
-            Destination::Terminal(terminal) => terminal.flush(&full_lines),
+        match self {
+            ClusterOutput::FullLines(full_lines) => full_lines.flush(),
+            ClusterOutput::Rows(terminal) => terminal.flush(),
         }
     }
 }
 
-/// Shows the condensed format on the terminal, and saves the full lines to the log file.
-struct TerminalOutput {
+pub struct FullLines {
+    /// The lines since the last flush.
+    text: String,
+    colors: bool,
+    shows_marks: bool,
+}
+
+impl FullLines {
+    fn push_line(&mut self, node: NodeId, line: &WatchedLine) {
+        let mut prefix = format!("{node}  |");
+        if self.colors {
+            prefix = palette::paint(node, &prefix);
+        }
+        self.text.push_str(&prefix);
+        self.text.push(' ');
+
+        if self.shows_marks {
+            line.write_to(&mut self.text, self.colors);
+        } else {
+            let mut unmarked_line = line.clone();
+            unmarked_line.remove_mark();
+            unmarked_line.write_to(&mut self.text, self.colors);
+        }
+    }
+
+    fn push_message(&mut self, line: &str) {
+        let full_line = format!("client  | {line}\n");
+        self.text.push_str(&full_line);
+        // If only standard output is redirected, the user still sees the message on the terminal.
+        repeat_on_terminal(&full_line);
+    }
+
+    fn flush(&mut self) -> Result<(), Failure> {
+        print_raw(&mem::take(&mut self.text))
+    }
+}
+
+pub struct TerminalOutput {
     /// Turns log lines and messages into the rows of the condensed format.
     rows: LiveRows,
     /// Skips lines that arrive faster than the terminal can show them.
     throttle: Throttle,
-    log_path: PathBuf,
-    /// Becomes `None` after a failed write.
-    log_file: Option<File>,
+    /// Whether anything was added since the last flush.
+    has_changed: bool,
 }
 
 impl TerminalOutput {
-    /// Fails if the log file cannot be created.
-    fn create(colors: bool, footer: String) -> Result<TerminalOutput, String> {
-        let log_path = random_log_path();
-        let log_file =
-            create_private_file(&log_path).map_err(|error| format!("cannot create {}: {error}", log_path.display()))?;
-
-        let rows = LiveRows::with_input(colors, footer);
-        Ok(TerminalOutput { rows, throttle: Throttle::default(), log_path, log_file: Some(log_file) })
+    fn push_message(&mut self, line: &str) {
+        self.rows.push_message(line);
+        self.has_changed = true;
     }
 
     fn push_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
+        if lines.is_empty() {
+            return;
+        }
+        self.has_changed = true;
+
         let skipped_count = self.throttle.skip_excess(&mut lines, |(_, line)| line.text());
         if skipped_count > 0 {
             self.rows.push_message(&throttle::skipped_notice(skipped_count));
@@ -154,33 +159,14 @@ impl TerminalOutput {
         }
     }
 
-    /// Saves `full_lines`, and updates the terminal.
-    fn flush(&mut self, full_lines: &str) -> Result<(), Failure> {
-        if full_lines.is_empty() {
+    fn flush(&mut self) -> Result<(), Failure> {
+        if !self.has_changed {
             return Ok(());
         }
-        self.save(full_lines);
+        self.has_changed = false;
 
         let screen_update = self.rows.render(Screen::current());
         self.throttle.print(&screen_update)?;
         Ok(())
     }
-
-    fn save(&mut self, full_lines: &str) {
-        let Some(log_file) = &mut self.log_file else { return };
-        if let Err(error) = log_file.write_all(full_lines.as_bytes()) {
-            let path = self.log_path.display();
-            self.rows.push_message(&format!("cannot write to {path}: {error}; later lines are not saved"));
-            self.log_file = None;
-        }
-    }
-}
-
-/// Returns a path for the log file in the temporary directory, such as `/tmp/raft-lab-3fa90c.log`. The file has no size
-/// limit and is not deleted on exit, so that `client verify` can read the whole run.
-fn random_log_path() -> PathBuf {
-    let directory = path::absolute(env::temp_dir()).unwrap_or_else(|_| env::temp_dir());
-    // Keep 24 of the 64 bits, for six hexadecimal digits.
-    let random_number = Random::from_os().next_u64() >> 40;
-    directory.join(format!("raft-lab-{random_number:06x}.log"))
 }

@@ -17,7 +17,7 @@ use super::config::ClusterConfig;
 use super::instructions;
 use super::output::ClusterOutput;
 use crate::local_node::Process;
-use crate::log_output::feed::{FeedItem, WatchedLine, receive_batch};
+use crate::log_output::feed::{Batch, FeedItem, WatchedLine};
 use crate::os::console::{self, ConsoleCommand};
 use crate::page::note;
 use crate::page::tape::Tape;
@@ -53,6 +53,13 @@ impl From<FeedItem> for SupervisorEvent {
 }
 
 impl SupervisorEvent {
+    fn log_line(&self) -> Option<(NodeId, &WatchedLine)> {
+        match self {
+            SupervisorEvent::Node(FeedItem::Line(node, line)) => Some((*node, line)),
+            _ => None,
+        }
+    }
+
     fn is_typed_line(&self) -> bool {
         match self {
             SupervisorEvent::Console(command) => !matches!(command, ConsoleCommand::CtrlD | ConsoleCommand::Eof),
@@ -111,13 +118,13 @@ impl Supervisor {
             processes.push(process);
         }
 
-        let mut output = ClusterOutput::new(config.colors, instructions::footer(&page));
+        let mut output = ClusterOutput::new(&config, instructions::footer(&page));
         for process in &processes {
             let node = process.node;
             let address = config.cluster.address(node).unwrap_or_default();
             output.push_message(&format!("{node} runs at {address}, process {}", process.pid()));
         }
-        let help_text = instructions::help_text(&config, &page, output.log_file());
+        let help_text = instructions::help_text(&config, &page);
         output.push_message(&help_text);
 
         // Call `is_terminal` before the console thread starts reading standard input. On Windows, the call blocks while
@@ -154,8 +161,7 @@ impl Supervisor {
     pub fn run(mut self, events: &Receiver<SupervisorEvent>) -> Result<(), Failure> {
         loop {
             let timeout = self.time_until_quit().unwrap_or(RESTARTABLE_CHECK_INTERVAL);
-            // `receive_batch` never returns `None` here, because `self.sender` keeps the channel open.
-            let Some(batch) = receive_batch(events, timeout) else { break };
+            let batch = self.receive_batch(events, timeout)?;
             self.handle_batch(batch);
             self.output.flush()?;
 
@@ -184,6 +190,20 @@ impl Supervisor {
         self.quit_deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()))
     }
 
+    /// Collects events until there is a pause. A pipe or file gets each line at once, because Ctrl-C may come at any
+    /// moment.
+    fn receive_batch(
+        &mut self,
+        events: &Receiver<SupervisorEvent>,
+        timeout: Duration,
+    ) -> Result<Vec<SupervisorEvent>, Failure> {
+        let mut batch = Batch::new(timeout);
+        while let Ok(new_events) = batch.receive_more(events) {
+            self.output.print_full_lines(new_events.iter().filter_map(SupervisorEvent::log_line))?;
+        }
+        Ok(batch.items)
+    }
+
     fn handle_batch(&mut self, batch: Vec<SupervisorEvent>) {
         if self.stdin_is_terminal && batch.iter().any(SupervisorEvent::is_typed_line) {
             // The terminal has echoed the typed line, which has moved the cursor.
@@ -205,7 +225,7 @@ impl Supervisor {
     }
 
     /// Sorts the lines by time, because the nodes' output is read by separate threads. Then passes them to the page
-    /// and to `self.output`.
+    /// and to the terminal.
     fn forward_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
         order::sort(&mut lines, |(_, line)| line.event());
 
@@ -216,13 +236,7 @@ impl Supervisor {
             page_log.push_live(texts);
         }
 
-        if !self.config.shows_marks {
-            // `--marks off` hides the suffix of each line, such as `#45sudh`.
-            for (_, line) in &mut lines {
-                line.remove_mark();
-            }
-        }
-        self.output.push_lines(lines);
+        self.output.push_rows(lines);
     }
 
     /// Handles any event other than a log line.

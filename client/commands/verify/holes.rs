@@ -7,6 +7,8 @@ use raft_lab::verify::logs::{Hole, Logs};
 
 /// The maximum number of holes that are listed individually.
 const MAX_LISTED_HOLES: usize = 5;
+/// Describes output for which [`Logs::has_lost_lines`] is true.
+pub const LOST_LINES: &str = "the run lacks lines, because it reached its size limit, or the disk was full or failing";
 
 /// Returns a comma-separated list of the nodes that have no log output, or `None` if there are no such nodes.
 pub fn nodes_without_output(logs: &Logs) -> Option<String> {
@@ -35,7 +37,9 @@ pub fn shorten_list(mut items: impl Iterator<Item = String>, max_len: usize) -> 
 
 /// Describes each hole that is worth reporting.
 pub fn describe_all(logs: &Logs) -> impl Iterator<Item = String> {
-    logs.holes.iter().filter_map(|hole| describe(logs, hole))
+    let lost_lines = logs.has_lost_lines().then(|| LOST_LINES.to_string());
+    let holes = logs.holes.iter().filter_map(|hole| describe(logs, hole));
+    lost_lines.into_iter().chain(holes)
 }
 
 fn describe(logs: &Logs, hole: &Hole) -> Option<String> {

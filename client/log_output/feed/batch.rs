@@ -13,28 +13,49 @@ const QUIET_PERIOD: Duration = Duration::from_millis(30);
 pub const MAX_BATCH_LEN: usize = 10_000;
 /// A batch also ends once this much time has passed since its first item was received.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
+/// Under load, items pile up for this long between two reads, so that their senders need not wake this thread for each.
+const READ_INTERVAL: Duration = Duration::from_millis(2);
+
+/// A batch that is being collected.
+pub struct Batch<T> {
+    pub items: Vec<T>,
+    /// How long to wait for the first item.
+    timeout: Duration,
+    first_item_at: Option<Instant>,
+}
+
+impl<T> Batch<T> {
+    pub fn new(timeout: Duration) -> Batch<T> {
+        Batch { items: Vec::new(), timeout, first_item_at: None }
+    }
+
+    /// Waits for more items, adds them, and returns them. An error means that the batch has ended.
+    pub fn receive_more(&mut self, receiver: &Receiver<T>) -> Result<&[T], RecvTimeoutError> {
+        let mut timeout = self.timeout;
+        if let Some(first_item_at) = self.first_item_at {
+            if self.items.len() >= MAX_BATCH_LEN || first_item_at.elapsed() >= MAX_BATCH_TIME {
+                return Err(RecvTimeoutError::Timeout);
+            }
+            thread::sleep(READ_INTERVAL);
+            timeout = QUIET_PERIOD;
+        }
+
+        let old_len = self.items.len();
+        self.items.push(receiver.recv_timeout(timeout)?);
+        self.items.extend(receiver.try_iter().take(MAX_BATCH_LEN));
+        self.first_item_at.get_or_insert_with(Instant::now);
+        Ok(&self.items[old_len..])
+    }
+}
 
 /// Waits up to `timeout` for an item, and then collects items until there is a pause. Returns an empty batch on
 /// timeout, and `None` if all senders were dropped.
 pub fn receive_batch<T>(receiver: &Receiver<T>, timeout: Duration) -> Option<Vec<T>> {
-    let first_item = match receiver.recv_timeout(timeout) {
-        Ok(item) => item,
-        Err(RecvTimeoutError::Timeout) => return Some(Vec::new()),
-        Err(RecvTimeoutError::Disconnected) => return None,
-    };
-
-    let started_at = Instant::now();
-    let mut batch = vec![first_item];
-    batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
-
-    while batch.len() < MAX_BATCH_LEN && started_at.elapsed() < MAX_BATCH_TIME {
-        let len_before_sleep = batch.len();
-        thread::sleep(QUIET_PERIOD);
-        batch.extend(receiver.try_iter().take(MAX_BATCH_LEN));
-        if batch.len() == len_before_sleep {
-            break;
-        }
+    let mut batch = Batch::new(timeout);
+    if let Err(RecvTimeoutError::Disconnected) = batch.receive_more(receiver) {
+        return None;
     }
 
-    Some(batch)
+    while !batch.items.is_empty() && batch.receive_more(receiver).is_ok() {}
+    Some(batch.items)
 }

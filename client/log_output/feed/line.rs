@@ -13,6 +13,7 @@ use raft_lab::event::{Event, order, paint};
 use raft_lab::text::plain;
 
 /// One line of a node's log output, and the event parsed from it.
+#[derive(Clone)]
 pub struct WatchedLine {
     text: String,
     /// `None` if the line cannot be parsed, such as a panic message or a line from a newer version of the node.

@@ -31,7 +31,7 @@ use crate::os::thread::start_thread;
 use crate::terminal::options::DEFAULT_TIMEOUT;
 use crate::terminal::output::{Failure, pluralize};
 use backlog::{count_lines_between, count_old_lines};
-pub use batch::{MAX_BATCH_LEN, receive_batch};
+pub use batch::{Batch, MAX_BATCH_LEN, receive_batch};
 pub use line::{WatchedLine, parse_and_sort_lines};
 
 /// The delay before reconnecting to an unreachable node.

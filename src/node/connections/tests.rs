@@ -52,7 +52,7 @@ fn node_with_peer() -> Arc<Shared> {
         inbox: Arc::new(Queue::new(100, 1_000_000, Incoming::weight)),
         links: BTreeMap::from([(NodeId(2), Arc::new(link))]),
         client_slots: Slots::new(1),
-        event_log: EventLog::start(false, false, clock).unwrap(),
+        event_log: EventLog::start(false, false, None, clock).unwrap(),
         current_sync: Default::default(),
         timers_running: Default::default(),
         pause_gate: Default::default(),

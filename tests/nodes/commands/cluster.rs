@@ -10,8 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::common::{
-    KillOnDrop, TempDir, binary_path, clean_command, find_free_port_range, free_port, manual, temp_dir_env,
-    wait_at_most,
+    KillOnDrop, TempDir, binary_path, clean_command, find_free_port_range, free_port, manual, wait_at_most,
 };
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, prerequisites::require_program};
@@ -28,6 +27,7 @@ struct ClusterProcess {
     /// The addresses of the nodes, separated by commas.
     addresses: String,
     data_dir: TempDir,
+    _work_dir: TempDir,
 }
 
 pub fn client_command(arguments: &[&str]) -> Command {
@@ -45,11 +45,11 @@ impl ClusterProcess {
     /// `cluster` subcommand and its flags.
     fn start_with(mut command: Command, size: u16) -> ClusterProcess {
         let base_port = find_free_port_range(usize::from(size));
-        let data_dir = TempDir::new();
+        let (data_dir, work_dir) = (TempDir::new(), TempDir::new());
         let (port_argument, size_argument) = (base_port.to_string(), size.to_string());
         command.args(["cluster", &size_argument, "--base-port", &port_argument, "--election-timeout-ms", "300-600"]);
         command.args(["--heartbeat-interval-ms=100", "--data-dir"]).arg(data_dir.path());
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.current_dir(work_dir.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = KillOnDrop(command.spawn().unwrap());
         let output = BufReader::new(child.stdout.take().unwrap());
         let (sender, line_receiver) = channel();
@@ -63,6 +63,7 @@ impl ClusterProcess {
             received_lines: Vec::new(),
             addresses: addresses.join(","),
             data_dir,
+            _work_dir: work_dir,
         }
     }
 
@@ -217,24 +218,6 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
     cluster.wait_for_line(&["client", "killing node_1"]);
 }
 
-/// Imitates Ctrl-C, which sends SIGINT to the whole process group. The test sends SIGTERM instead, because its child
-/// processes ignore SIGINT if the tests run as a background job.
-#[cfg(unix)]
-#[test]
-fn temp_dir_is_removed_when_process_group_is_terminated() {
-    let (temp_dir, base_port) = (TempDir::new(), free_port().to_string());
-    let mut command = client_command(&["cluster", "1", "--base-port", &base_port]);
-    command.envs(temp_dir_env(temp_dir.path())).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = std::os::unix::process::CommandExt::process_group(&mut command, 0).spawn().unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-    assert!(lines.any(|line| line.contains(" START ")));
-    let entries = || Vec::from_iter(fs::read_dir(temp_dir.path()).unwrap());
-    assert_eq!(entries().len(), 1);
-    crate::common::send_signal("TERM", &[format!("-{}", child.id())]);
-    child.wait().unwrap();
-    wait_at_most(TIMEOUT, "the temporary directory is removed", entries, Vec::is_empty);
-}
-
 #[test]
 fn cluster_exits_successfully_when_stdout_is_closed() {
     let base_port = free_port().to_string();
@@ -242,6 +225,7 @@ fn cluster_exits_successfully_when_stdout_is_closed() {
     let mut child = client_command(&["cluster", "1", "--base-port", &base_port, "--election-timeout-ms=300-600"])
         .args(["--heartbeat-interval-ms", "100", "--data-dir"])
         .arg(data_dir.path())
+        .current_dir(data_dir.path())
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -269,7 +253,7 @@ fn cluster_serves_web_ui_or_reports_http_port_in_use() {
     let (node_port, http_port, temp_dir) =
         (free_port().to_string(), address.rsplit(':').next().unwrap(), TempDir::new());
     let mut command = client_command(&["cluster", "1", "--base-port", &node_port, "--http-base", http_port]);
-    let output = command.envs(temp_dir_env(temp_dir.path())).output().unwrap();
+    let output = command.current_dir(temp_dir.path()).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{stderr}");
     assert!(
@@ -277,7 +261,7 @@ fn cluster_serves_web_ui_or_reports_http_port_in_use() {
         "{stderr}"
     );
     assert!(output.stdout.is_empty());
-    assert_eq!(fs::read_dir(temp_dir.path()).unwrap().count(), 0, "temporary files were not removed");
+    assert_eq!(fs::read_dir(temp_dir.path()).unwrap().count(), 0, "a failed start must not begin a run");
 }
 
 #[test]
@@ -325,10 +309,10 @@ fn cluster_exits_if_its_data_is_deleted() {
 #[test]
 fn quit_command_flushes_buffered_log_lines() {
     const STRING_COUNT: usize = 12_500;
-    let port = free_port();
+    let (dir, port) = (TempDir::new(), free_port());
     let mut command =
         client_command(&["cluster", "1", &format!("--base-port={port}"), "--election-timeout-ms=300-600"]);
-    command.arg("--heartbeat-interval-ms=100").stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.arg("--heartbeat-interval-ms=100").current_dir(dir.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut cluster = command.spawn().unwrap();
     let mut bench =
         client_command(&["bench", "--clients=1", "--pipeline=500", "--seconds=60", &format!("--count={STRING_COUNT}")]);
@@ -341,16 +325,38 @@ fn quit_command_flushes_buffered_log_lines() {
     assert_eq!(count, STRING_COUNT, "last line: {:?}", stdout.lines().last());
 }
 
+/// Ctrl-C can come at any moment, so a line must not wait to be sorted with those that follow it. The web page does wait
+/// for that.
+#[test]
+fn line_is_printed_before_the_web_page_has_it() {
+    let port = free_port();
+    let mut cluster = ClusterProcess::start_with(client_command(&[&format!("--http-base={port}")]), 1);
+    cluster.wait_for_line(&[" COMMIT "]);
+    let mut node = TcpStream::connect(&cluster.addresses).unwrap();
+
+    // A busy machine can delay this test until the page has the line too, so one success is enough.
+    let was_printed_first = (1..=50).any(|round| {
+        let text = format!("Zoë's string {round}!");
+        writeln!(node, "append \"{text}\"").unwrap();
+        cluster.wait_for_line(&[" APPEND ", &text]);
+        !page_news(port).contains(&text)
+    });
+    assert!(was_printed_first);
+    wait_at_most(TIMEOUT, "the page has a string", || page_news(port), |news| news.contains("Zoë's string 1!"));
+}
+
+fn page_news(port: u16) -> String {
+    let mut connection = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    connection.write_all(b"GET /page/news HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+    std::io::read_to_string(connection).unwrap()
+}
+
 /// A *mark* is the line number and checksum at the end of a log line. `--marks=off` must affect only standard output.
 #[test]
-fn marks_can_be_hidden_on_stdout_but_remain_in_web_ui() -> std::io::Result<()> {
+fn marks_can_be_hidden_on_stdout_but_remain_in_web_ui() {
     let port = free_port();
     let mut cluster = ClusterProcess::start_with(client_command(&["--marks=off", &format!("--http-base={port}")]), 1);
     let line = cluster.wait_for_line(&["candidate -> leader"]);
     assert!(line.ends_with(" votes"), "{line}");
-    let (mut connection, mut response) = (TcpStream::connect(("127.0.0.1", port))?, String::new());
-    connection.write_all(b"GET /page/news HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-    connection.read_to_string(&mut response)?;
-    assert!(response.contains("\"mark\":\"#1"), "{response}");
-    Ok(())
+    wait_at_most(TIMEOUT, "the page has a mark", || page_news(port), |news| news.contains("\"mark\":\"#1"));
 }

@@ -75,22 +75,13 @@ fn variable_gets_no_warning_if_it_is_empty_obeyed_or_set_by_the_image() {
 }
 
 #[test]
-fn first_lines_recommend_quit_instead_of_ctrl_c() {
-    let stdout = String::from_utf8(start_and_quit(1, &[], &[]).stdout).unwrap();
-    assert!(stdout.contains("To stop the cluster, type quit\n"), "{stdout}");
-    assert!(stdout.contains("Ctrl-C stops the cluster too, but can lose the last lines"), "{stdout}");
-}
-
-#[test]
-fn first_lines_say_that_only_a_temporary_directory_is_deleted() {
-    let stdout = String::from_utf8(start_and_quit(1, &[], &[]).stdout).unwrap();
-    let (_, rest) = stdout.split_once("client  | data in ").unwrap();
-    let [data_dir, next_line, ..] = Vec::from_iter(rest.lines())[..] else { panic!("{stdout}") };
-    assert!(next_line.contains("is deleted on exit"), "{stdout}");
-    assert!(Path::new(data_dir).parent().unwrap().is_dir() && !Path::new(data_dir).exists(), "{stdout}");
-
-    let stdout = String::from_utf8(start_and_quit(1, &[], &["--data-dir", "Zoë's data"]).stdout).unwrap();
-    assert!(stdout.contains("client  | data in Zoë's data\n") && !stdout.contains("deleted"), "{stdout}");
+fn first_lines_name_the_data_and_the_log_output() {
+    let run_dir = Path::new("runs").join("1").display().to_string();
+    for (flags, data_dir) in [(&[][..], &*run_dir), (&["--data-dir", "Zoë's data"], "Zoë's data")] {
+        let stdout = String::from_utf8(start_and_quit(1, &[], flags).stdout).unwrap();
+        assert!(stdout.contains(&format!("client  | data in {data_dir}\n")), "{stdout}");
+        assert!(stdout.contains(&format!("client  | log output in {run_dir}; ")), "{stdout}");
+    }
 }
 
 #[test]
@@ -139,7 +130,7 @@ fn new_cluster_in_a_directory_with_other_files_is_announced() {
     let dir = TempDir::new();
     let stderr_with_data_dir = |data_dir: &str| {
         let mut command = client_command(&["cluster", "1", "--base-port", &free_port().to_string()]);
-        command.arg("--data-dir").arg(dir.path().join(data_dir));
+        command.arg("--data-dir").arg(data_dir).current_dir(dir.path());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         assert!(lines.any(|line| line.contains(" START ")), "the node must start in {data_dir}");

@@ -180,7 +180,7 @@ fn raw_warns_if_compose_has_left_out_two_of_five_nodes() {
 
     let (saved, warning) = save_raw(&run);
     assert_eq!(saved, run);
-    assert!(warning.contains("no log output from node_4, node_5\n") && warning.contains("--profile five"), "{warning}");
+    assert!(warning.contains("no log output from node_4, node_5\n"), "{warning}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ mod cluster;
 mod cluster_startup;
 mod columns;
 mod fault;
+mod kept_runs;
 mod keys;
 mod local_reads;
 mod long_lived;

@@ -16,7 +16,7 @@ fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
 }
 
-/// Runs the shell command `setup`, and then `client cluster` with one node. Its temporary files go to `dir`. Returns
+/// Runs the shell command `setup`, and then `client cluster` with one node. `$TMPDIR` is `dir`. Returns
 /// the terminal and the node's address.
 fn start_cluster(setup: &str, dir: &TempDir) -> (Terminal, String) {
     let port = find_free_port_range(2);
@@ -107,32 +107,40 @@ fn watch_starts_at_last_election_and_shows_discarded_entry() {
     watch.wait_for_row(elected_row, &[&format!("node_{old_leader} F t"), " TRUNCATE ", " \"never committed\": leader"]);
 }
 
-/// `exam`, `play` and `scenario` create their temporary directories with the same code.
+/// `exam` and `play` create their temporary directories with the same code as `scenario`.
 #[test]
 #[ignore = "needs python3"]
-fn temporary_files_are_private() {
-    let dir = TempDir::new();
-    let (terminal, _) = start_cluster("umask 000", &dir);
-    terminal.wait_for_row(0, &["START"]);
+fn directories_with_the_nodes_data_are_private() {
+    let modes_in = |dir: &TempDir| {
+        let entries = fs::read_dir(dir.path()).unwrap();
+        Vec::from_iter(entries.map(|entry| entry.unwrap().metadata().unwrap().permissions().mode() & 0o777))
+    };
 
-    let mut modes = Vec::new();
-    for entry in fs::read_dir(dir.path()).unwrap() {
-        let mode = entry.unwrap().metadata().unwrap().permissions().mode();
-        modes.push(format!("{:o}", mode & 0o777));
-    }
-    modes.sort();
-    assert_eq!(modes, ["600", "700"], "the log output, and the nodes' data");
+    let temp_dir = TempDir::new();
+    let (cluster, _) = start_cluster("umask 000", &temp_dir);
+    cluster.wait_for_row(0, &["START"]);
+    assert_eq!(modes_in(&cluster.dir), [0o700]);
+    assert_eq!(modes_in(&temp_dir), []);
+
+    let setup = "stty cols 80 rows 24; umask 000";
+    let mut scenario = Terminal::start_with_paths(setup, &[("TMPDIR", temp_dir.path())], &["scenario", "typical-run"]);
+    assert_eq!(wait_until("the temporary directory", || modes_in(&temp_dir), |modes| !modes.is_empty()), [0o700]);
+    // Ctrl-C
+    scenario.type_keys("\x03");
+    wait_until(
+        "the temporary directory is removed",
+        || fs::read_dir(temp_dir.path()).unwrap().count(),
+        |count| *count == 0,
+    );
 }
 
 #[test]
 #[ignore = "needs python3"]
-fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
-    let (dir, base_port, http_port) =
-        (TempDir::new(), find_free_port_range(3).to_string(), find_free_port_range(3).to_string());
+fn cluster_abbreviates_rows_and_keeps_full_lines() {
+    let (base_port, http_port) = (find_free_port_range(3).to_string(), find_free_port_range(3).to_string());
     let timers = ["--election-timeout-ms=1200-2000", "--heartbeat-interval-ms=150"];
-    let mut terminal = Terminal::start_with_paths(
+    let mut terminal = Terminal::start_with_setup(
         "stty cols 80 rows 24; echo $$",
-        &[("TMPDIR", dir.path())],
         &[&["cluster", "--base-port", &base_port, "--http-base", &http_port], &timers[..]].concat(),
     );
     let footer = format!("-- page: http://127.0.0.1:{http_port}/  commands: stop N, start N, help, quit");
@@ -152,11 +160,9 @@ fn cluster_abbreviates_rows_and_saves_full_lines_to_file() {
     let rows = terminal.rows();
     let mut events = rows.iter().filter(|row| !row.starts_with("-- "));
     assert!(events.all(|row| row.chars().count() <= 80 && !row.contains('#')), "{rows:#?}");
-    let file = rows.iter().find_map(|row| row.strip_prefix("-- full log output, for client verify, in ")).unwrap();
-    assert!(fs::read_to_string(file).unwrap().contains("\nclient  | killing node_3\n"));
-    let output = clean_command(binary_path("client")).args(["verify", file]).output().unwrap();
+    let output = clean_command(binary_path("client")).arg("verify").current_dir(terminal.dir.path()).output().unwrap();
     let report = String::from_utf8_lossy(&output.stdout);
-    // Accept exit code 3 (incomplete output) too. The client was killed, so the file may contain an event of one node
+    // Accept exit code 3 (incomplete output) too. The client was killed, so the run may contain an event of one node
     // but lack the event of another node that caused it.
     assert!(report.contains("3 nodes") && matches!(output.status.code(), Some(0 | 3)), "{output:?}");
 }

@@ -308,16 +308,15 @@ fn invalid_arguments_or_input_are_rejected() {
     let (one_line, ten_nodes) =
         (valid_output.replace('\n', " "), valid_output.lines().next().unwrap().replace("of 3", "of 10"));
     for (arguments, input, expected_error) in [
-        (&[][..], "", "verify expects files with log output, or - for standard input"),
-        (&["/nowhere/at/all"], "", "cannot read /nowhere/at/all: "),
+        (&["/nowhere/at/all"][..], "", "cannot read /nowhere/at/all: "),
         (&["/"], "", "/ is a directory"),
         (&["-", "-"], "", "- is given twice"),
-        (&["-"], "", "(stdin) contains no log lines. Check a running cluster with `docker compose logs |"),
+        (&["-"], "", "(stdin) contains no log lines. To check the newest run, give no file"),
         // docker-compose prints this when there is no container.
-        (&["-"], "Attaching to \n", "the output; see \"How to save the log output\""),
+        (&["-"], "Attaching to \n", "without Docker; see \"How to save the log output\""),
         (&["-"], short_format, "The short format of `client cluster`"),
         (&["-"], rejected_setting, "no log lines. If the nodes could not start, look for their error messages"),
-        (&["-"], rejected_setting, "Check a running cluster with `docker compose logs |"),
+        (&["-"], rejected_setting, "To check the newest run, give no file"),
         (&["-"], table, "the table of `client columns`, cannot be read"),
         (&["-"], &one_line, "(stdin):1 has no newlines"),
         (&["-"], &ten_nodes, "no line has the format of a log line; the first is at (stdin):1"),

@@ -10,7 +10,7 @@ use std::thread;
 
 use super::emulator::Emulator;
 use super::prerequisites::require_program;
-use super::{KillOnDrop, TEST_TIMEOUT, binary_path, clean_command, poll, wait_until};
+use super::{KillOnDrop, TEST_TIMEOUT, TempDir, binary_path, clean_command, poll, wait_until};
 
 /// A Python script that runs a program in a pseudo-terminal. The first argument is a shell command that sets up the
 /// terminal. The remaining arguments are the program and its arguments.
@@ -38,6 +38,8 @@ pty.spawn(['sh', '-c', script, script_name] + program, read)
 pub struct Terminal {
     child: KillOnDrop,
     output: Arc<Mutex<Vec<u8>>>,
+    /// The client's current directory.
+    pub dir: TempDir,
 }
 
 impl Terminal {
@@ -57,7 +59,8 @@ impl Terminal {
         require_program("python3");
 
         let mut command = clean_command("python3");
-        command.envs(paths.iter().copied());
+        let dir = TempDir::new();
+        command.current_dir(dir.path()).envs(paths.iter().copied());
         command.args(["-c", PTY_SCRIPT, setup, &binary_path("client")]).args(arguments);
         command.env("TERM", "xterm").env("NO_COLOR", "1");
         let mut child = KillOnDrop(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
@@ -73,7 +76,7 @@ impl Terminal {
                 shared_output.lock().unwrap().extend(&bytes[..count]);
             }
         });
-        Terminal { child, output }
+        Terminal { child, output, dir }
     }
 
     pub fn type_keys(&mut self, keys: &str) {

@@ -14,11 +14,12 @@ fn compose_file_keeps_services_volumes_and_variables() {
         assert!(services.contains(&format!("\n  {service}:\n")), "no service {service}");
         assert!(services.contains(&format!("\n    container_name: {service}\n")), "no container {service}");
     }
+    assert!(volumes.contains("  output:"), "no volume output");
     for node in 1..=5 {
         assert!(volumes.contains(&format!("  node_{node}:")), "no volume node_{node}");
         assert!(
-            services.contains(&format!("volumes: [\"node_{node}:/data\"]")),
-            "node_{node} does not mount its volume"
+            services.contains(&format!("volumes: [\"node_{node}:/data\", \"output:/output\"]")),
+            "node_{node} does not mount its volumes"
         );
     }
     let variables = [
@@ -38,7 +39,7 @@ fn compose_file_keeps_services_volumes_and_variables() {
         assert!(services.contains(setting), "no {setting}");
     }
     // Check that the file uses no other variables. A variable such as `TERM` can differ between terminals. `docker
-    // compose up` would then see changed settings and recreate the containers, which discards their log output.
+    // compose up` would then see changed settings and recreate the containers, which ends the run.
     // `COMPOSE_PROJECT_NAME` is safe, because Compose sets it.
     let allowed_variables = [&variables[..], &["${COMPOSE_PROJECT_NAME:-}"]].concat();
     for variable in services.split("${").skip(1).filter_map(|rest| rest.split_inclusive('}').next()) {

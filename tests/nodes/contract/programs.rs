@@ -255,7 +255,7 @@ fn cluster_and_scenario_commands_keep_their_interface() {
     let settings = ["--faults", "off", "--color", "never", "--pre-vote", "off", "--snapshot-log-bytes", "1000"];
     let timers = ["--election-timeout-ms", "400-800", "--heartbeat-interval-ms", "100"];
     let mut cluster = client_command(&[&["cluster", "1"], &location_flags[..], &settings, &timers].concat());
-    let mut cluster = cluster.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut cluster = cluster.current_dir(dir.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(cluster.stdout.take().unwrap()).lines().map_while(Result::ok);
     // Wait for node 1's START line. The client prefixes each log line with the name of its node.
     assert!(lines.any(|line| line.contains(" START ") && line.contains("node_1")));

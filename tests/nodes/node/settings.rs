@@ -54,6 +54,7 @@ fn error_for_invalid_setting_shows_name_value_and_valid_range() {
         ("--pre-vote", "PRE_VOTE", "ON", "on or off"),
         ("--faults", "FAULTS", "yes", "on or off"),
         ("--marks", "MARKS", "no", "on or off"),
+        ("--join-run", "JOIN_RUN", "newest", "a number"),
         ("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "4k", "bytes from 256 to"),
         ("--color", "COLOR", "red", "auto, always or never"),
     ] {
@@ -127,6 +128,7 @@ fn help_lists_each_flag_with_variable_and_default() {
             ["--faults", "FAULTS", "off"],
             ["--color", "COLOR", "auto"],
             ["--marks", "MARKS", "on"],
+            ["--runs-dir", "RUNS_DIR", "none"],
         ] {
             let help_line = help.lines().find(|line| line.starts_with(&format!("  {flag} ")));
             let around_variable = help_line.and_then(|help_line| help_line.split_once(&format!("[{variable}, ")));

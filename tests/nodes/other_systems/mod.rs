@@ -74,6 +74,7 @@ impl ClusterProcess {
     fn start(mut client: Command) -> ClusterProcess {
         let (dir, port) = (TempDir::new(), find_free_port_range(2));
         client.args(["cluster", "1", &format!("--base-port={port}"), &format!("--http-base={}", port + 1)]);
+        client.current_dir(dir.path());
         client.stdin(Stdio::piped()).stdout(File::create(dir.path().join("output")).unwrap());
         ClusterProcess(KillOnDrop(client.spawn().unwrap()), dir)
     }

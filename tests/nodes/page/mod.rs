@@ -92,8 +92,13 @@ fn open_page_for_cluster(browser: Browser, cluster: TestCluster) -> (TestCluster
 
 /// Starts a client command that serves the page, and returns it with the URL that it prints.
 fn serve_page(arguments: &[&str]) -> (KillOnDrop, String) {
+    serve_page_in(Path::new("."), arguments)
+}
+
+/// Like [`serve_page`], with `dir` as the current directory.
+fn serve_page_in(dir: &Path, arguments: &[&str]) -> (KillOnDrop, String) {
     let mut command = clean_command(binary_path("client"));
-    command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped());
+    command.args(arguments).current_dir(dir).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = KillOnDrop(command.spawn().unwrap());
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     let url_line = lines.find(|line| line.contains("for a browser: http://"));
@@ -321,12 +326,11 @@ fn page_shows_lost_connection_and_resumes_without_gaps() {
 #[ignore = "long, needs chromedriver"]
 fn start_button_restarts_node_or_shows_command() {
     let browser = Browser::start();
-    let (base_port, http_port, data_dir) =
+    let (base_port, http_port, dir) =
         (find_free_port_range(3).to_string(), find_free_port_range(3).to_string(), TempDir::new());
     let timer_flags = ["--election-timeout-ms", "1200-2000", "--heartbeat-interval-ms", "150"];
-    let port_and_dir_flags =
-        ["--base-port", &base_port, "--http-base", &http_port, "--data-dir", data_dir.path().to_str().unwrap()];
-    let (_cluster, url) = serve_page(&[&["cluster", "3"][..], &timer_flags, &port_and_dir_flags].concat());
+    let port_flags = ["--base-port", &base_port, "--http-base", &http_port];
+    let (_cluster, url) = serve_page_in(dir.path(), &[&["cluster", "3"][..], &timer_flags, &port_flags].concat());
     browser.open(&url);
     browser.wait_until("Page.fold.leader(Page.run.tape.head) && Page.run.tape.head.nodes.every(n => n.known && n.up)");
     let click_node_2_and = |action| {

@@ -26,6 +26,7 @@ use super::strip::{contains_second_line, find_embedded_start, is_from_lab_contai
 use super::wrapped::{Fragment, MAX_LINE_BYTES, PendingLine};
 use super::{processes, runs};
 use crate::event::mark::{Mark, RunId};
+use crate::event::notice::LINES_LOST;
 use crate::event::{EntryText, Event, EventKind};
 use crate::text::utf16::Utf8;
 use crate::types::NodeId;
@@ -92,6 +93,8 @@ pub struct LogReader {
     lost_newlines_at: Option<FilePlace>,
     /// The lines whose characters a wrong encoding may have changed beyond repair.
     maybe_garbled: BTreeSet<FilePlace>,
+    /// The indexes of the files that have the line [`LINES_LOST`].
+    files_with_notice: BTreeSet<u32>,
 }
 
 // The public interface: add files or lines, and then call one of the `finish` methods.
@@ -148,6 +151,7 @@ impl LogReader {
         logs.repeated = self.unmarked_duplicate_count + grouped.duplicate_count;
         logs.run_on = self.lost_newlines_at;
         logs.event_bytes = self.memory.event_bytes;
+        logs.note_lost_lines(self.files_with_notice);
         logs
     }
 
@@ -166,6 +170,7 @@ impl LogReader {
     }
 
     /// Like [`LogReader::finish`], but also returns the text of the nodes' lines, in order and including damaged lines.
+    /// If lines were lost, the notice that says so comes first.
     pub fn finish_with_text(mut self) -> (Logs, Vec<Box<str>>) {
         // Without `keeps_text`, all texts are empty.
         self.texts.resize(self.lines.len(), Box::default());
@@ -173,7 +178,10 @@ impl LogReader {
 
         let texts = OriginalTexts::new(&self.lines, std::mem::take(&mut self.texts));
         let logs = self.finish();
-        let sorted_texts = texts.in_order_of(&logs);
+        let mut sorted_texts = texts.in_order_of(&logs);
+        if logs.has_lost_lines() && !sorted_texts.is_empty() {
+            sorted_texts.insert(0, LINES_LOST.into());
+        }
         (logs, sorted_texts)
     }
 
@@ -300,6 +308,9 @@ impl LogReader {
             // The text begins with a time and a node.
             self.abandon_pending();
             self.begin_pending(place, Fragment { text: text.into_owned(), width }, raw_line);
+        } else if text.trim_end().ends_with(LINES_LOST) {
+            self.abandon_pending();
+            self.files_with_notice.insert(place.file);
         } else if let Some(pending) = &mut self.pending
             && width <= MAX_TERMINAL_WIDTH
         {

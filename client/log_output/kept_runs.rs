@@ -1,0 +1,157 @@
+//! Selects one of the [runs](raft_lab::runs) that the nodes have kept, for a command that is given no file.
+
+use std::env;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use raft_lab::runs::{self, Run};
+use raft_lab::text::{number, plain, shorten};
+
+use crate::terminal::container;
+use crate::terminal::options::Arguments;
+use crate::terminal::output::{Failure, print_stderr};
+
+/// Where `client cluster` keeps its runs, relative to the current directory.
+pub const LOCAL_RUNS_DIR: &str = "runs";
+/// The command that checks the newest run under Compose.
+pub const CHECK_COMMAND: &str = "docker compose run --rm client verify";
+/// The list shows this many runs before the selected one, and as many after it.
+const LISTED_NEIGHBOURS: usize = 4;
+
+/// Returns the directory that the variable `RUNS_DIR` names, as it does under Compose, or else [`LOCAL_RUNS_DIR`].
+pub fn runs_dir() -> PathBuf {
+    match env::var_os("RUNS_DIR") {
+        Some(path) if !path.is_empty() => PathBuf::from(path),
+        _ => PathBuf::from(LOCAL_RUNS_DIR),
+    }
+}
+
+/// Returns the run that `--run` names, or else the newest. Lists the runs around it on standard error.
+pub fn select(command: &str, arguments: &Arguments) -> Result<Run, Failure> {
+    let wanted_number = parse_run_flag(arguments)?;
+    let dir = runs_dir();
+    let mut all_runs = list(&dir)?;
+    if all_runs.is_empty() {
+        return Err(no_runs_error(command, &dir));
+    }
+
+    let index = match wanted_number {
+        Some(number) => find(&all_runs, number)?,
+        None => find_newest(&all_runs, &dir)?,
+    };
+    print_stderr(format_list(&all_runs, index, &dir));
+    Ok(all_runs.swap_remove(index))
+}
+
+/// Formats the error for a file or directory of the runs that cannot be read.
+pub fn read_error(path: &Path, error: &io::Error) -> Failure {
+    Failure::Usage(format!("cannot read {}: {}", path.display(), container::explain_file_error(error)))
+}
+
+fn parse_run_flag(arguments: &Arguments) -> Result<Option<u64>, Failure> {
+    let Some(text) = arguments.value("--run") else { return Ok(None) };
+    let Some(run_number) = number(text) else {
+        return Err(Failure::Usage(format!(
+            "--run: expected a number, got {}. Each start of the cluster is one run, which can contain all of the \
+             assignment's examples. To show one of those, use `client columns` with --from and --to",
+            shorten(text)
+        )));
+    };
+    Ok(Some(run_number))
+}
+
+fn list(dir: &Path) -> Result<Vec<Run>, Failure> {
+    match runs::list(dir) {
+        Ok(all_runs) => Ok(all_runs),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(read_error(dir, &error)),
+    }
+}
+
+fn no_runs_error(command: &str, dir: &Path) -> Failure {
+    let advice = if container::in_project_container() {
+        format!("After `docker compose up --build`, run `docker compose run --rm client {command}`")
+    } else {
+        "Without Docker, use the directory in which you started `client cluster`".to_string()
+    };
+    Failure::Usage(format!(
+        "there is no run in {}, so {command} expects files with log output, or - for standard input. {advice}",
+        with_separator(dir)
+    ))
+}
+
+fn find(all_runs: &[Run], number: u64) -> Result<usize, Failure> {
+    all_runs.iter().position(|run| run.number == number).ok_or_else(|| {
+        let oldest = all_runs[0].number;
+        let newest = all_runs[all_runs.len() - 1].number;
+        let remark = if number < newest { ". See \"Size\" in client/docs/log.md for deleted runs" } else { "" };
+        Failure::Usage(format!("there is no run {number}: the oldest is {oldest}, and the newest is {newest}{remark}"))
+    })
+}
+
+fn find_newest(all_runs: &[Run], dir: &Path) -> Result<usize, Failure> {
+    let index = all_runs.len() - 1;
+    if runs::is_latest_start_lost(dir) {
+        return Err(Failure::Usage(format!(
+            "the latest start of the cluster could not keep its log output in {}. Is the disk full? For the start \
+             before it, add --run {}",
+            with_separator(dir),
+            all_runs[index].number
+        )));
+    }
+    Ok(index)
+}
+
+/// For example:
+///
+/// ```text
+/// Runs in /output/ (one per start of the cluster; select one with --run N):
+///   run 1: started 26 h ago, 3 nodes, pre-vote on, 71 kB
+/// > run 2: started 5 min ago, 3 nodes, pre-vote off, 12 kB
+/// ```
+fn format_list(all_runs: &[Run], selected_index: usize, dir: &Path) -> String {
+    let dir = with_separator(dir);
+    let mut text = format!("Runs in {dir} (one per start of the cluster; select one with --run N):\n");
+
+    let start = selected_index.saturating_sub(LISTED_NEIGHBOURS);
+    let end = all_runs.len().min(selected_index + 1 + LISTED_NEIGHBOURS);
+    if start > 0 {
+        text += &format!("  … from run {}\n", all_runs[0].number);
+    }
+    for run in &all_runs[start..end] {
+        let pointer = if *run == all_runs[selected_index] { '>' } else { ' ' };
+        text += &format!("{pointer} run {}: {}\n", run.number, describe(run));
+    }
+    if end < all_runs.len() {
+        text += &format!("  … to run {}\n", all_runs[all_runs.len() - 1].number);
+    }
+
+    text + "\n"
+}
+
+/// In a sentence, `runs/` is easier to recognize as a directory than `runs`.
+fn with_separator(dir: &Path) -> String {
+    dir.join("").display().to_string()
+}
+
+fn describe(run: &Run) -> String {
+    let (Ok(started_at), Ok(settings)) = (run.started_at(), run.settings()) else {
+        return "cannot be read".to_string();
+    };
+
+    let age = format_age(started_at.elapsed().unwrap_or_default().as_secs() / 60);
+    let main_settings = plain(settings.lines().next().unwrap_or_default());
+    let kilobytes = run.bytes().div_ceil(1000);
+    format!("started {age} ago, {main_settings}, {kilobytes} kB")
+}
+
+fn format_age(minutes: u64) -> String {
+    let hours = minutes / 60;
+    if hours < 2 {
+        format!("{minutes} min")
+    } else if hours < 48 {
+        format!("{hours} h")
+    } else {
+        format!("{} days", hours / 24)
+    }
+}

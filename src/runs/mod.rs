@@ -1,0 +1,27 @@
+//! Keeps the nodes' log output in files, so that it outlives their containers and terminals.
+//!
+//! A *run* is the log output from one start of a cluster. Each run has a numbered directory:
+//!
+//! ```text
+//! runs/
+//!   .current, .turn, .in-use   tell a starting node which run to join (begin.rs)
+//!   7/
+//!     settings                 the cluster's settings. Only a directory with this file is a run
+//!     node_1.1.log, …          node_1's lines, in numbered *parts* (writer.rs)
+//!     notice.unused            one line, which says that the run lacks lines
+//!     node_1/, …               with `client cluster`, the nodes' data. This module never touches it
+//! ```
+//!
+//! When lines are lost, `notice.unused` is renamed to `notice.log`, and so becomes a part of the output. Unlike a
+//! write, a rename works on a full disk.
+
+mod begin;
+mod limits;
+mod run;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use begin::{RunsDir, is_latest_start_lost};
+pub use run::{Run, list};
+pub(crate) use writer::PartWriter;

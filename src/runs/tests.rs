@@ -1,0 +1,169 @@
+use std::fs::{self, File};
+use std::io::ErrorKind;
+use std::thread;
+
+use super::limits::{EARLIER_RUNS_BYTES, RUN_BYTES, SMALL_RUN_BYTES};
+use super::run::NOTICE_FILE;
+use super::*;
+use crate::test_util::TempDir;
+use crate::types::NodeId;
+
+const SETTINGS: &str = "3 nodes, pre-vote on\n";
+const MB: u64 = 1_000_000;
+
+/// Does what a starting node does. The node runs until the returned directory is dropped.
+fn start_node(dir: &TempDir, settings: &str) -> (RunsDir, Run) {
+    let runs_dir = RunsDir::open(&dir.0).unwrap();
+    let run = runs_dir.join_run(settings).unwrap();
+    (runs_dir, run)
+}
+
+/// Adds a run whose output has this size, as a sparse file.
+fn add_run(dir: &TempDir, bytes: u64) -> Run {
+    let run = RunsDir::open(&dir.0).unwrap().begin_run(SETTINGS).unwrap();
+    File::create(run.dir.join("node_1.1.log")).unwrap().set_len(bytes).unwrap();
+    run
+}
+
+fn run_numbers(dir: &TempDir) -> Vec<u64> {
+    list(&dir.0).unwrap().iter().map(|run| run.number).collect()
+}
+
+fn has_notice(run: &Run) -> bool {
+    run.dir.join(NOTICE_FILE).exists()
+}
+
+#[test]
+fn nodes_that_start_together_share_one_run() {
+    let dir = TempDir::new();
+    for expected_number in 1..=10 {
+        let nodes = thread::scope(|scope| {
+            let starts = [(); 5].map(|()| scope.spawn(|| start_node(&dir, SETTINGS)));
+            starts.map(|start| start.join().unwrap())
+        });
+        assert_eq!(nodes.each_ref().map(|(_, run)| run.number), [expected_number; 5]);
+    }
+}
+
+#[test]
+fn run_continues_while_lab_is_running() {
+    let dir = TempDir::new();
+    let lab = RunsDir::open(&dir.0).unwrap();
+    assert_eq!(run_numbers(&dir), []);
+
+    assert_eq!(start_node(&dir, SETTINGS).1.number, 1);
+    assert_eq!(start_node(&dir, SETTINGS).1.number, 1);
+    drop(lab);
+
+    // At the next start of the cluster, `lab` may come before the nodes.
+    let _lab = RunsDir::open(&dir.0).unwrap();
+    assert_eq!(start_node(&dir, SETTINGS).1.number, 2);
+}
+
+#[test]
+fn each_change_of_the_settings_begins_a_run() {
+    let dir = TempDir::new();
+    let _lab = RunsDir::open(&dir.0).unwrap();
+    let numbers = [SETTINGS, "3 nodes, pre-vote off\n", SETTINGS].map(|settings| start_node(&dir, settings).1.number);
+    assert_eq!(numbers, [1, 2, 3]);
+}
+
+#[test]
+fn failed_start_is_not_taken_for_the_run_before_it() {
+    let dir = TempDir::new();
+    add_run(&dir, 1);
+    assert!(!is_latest_start_lost(&dir.0));
+
+    // The next number is too large to be listed, so it is chosen again although its name is taken.
+    let obstacles = [crate::text::MAX_NUMBER, crate::text::MAX_NUMBER + 1].map(|number| Run::new(&dir.0, number).dir);
+    obstacles.iter().for_each(|path| fs::write(path, "").unwrap());
+    let first_node = RunsDir::open(&dir.0).unwrap();
+    assert_eq!(first_node.join_run(SETTINGS).unwrap_err().kind(), ErrorKind::AlreadyExists);
+    assert!(is_latest_start_lost(&dir.0));
+
+    obstacles.iter().for_each(|path| fs::remove_file(path).unwrap());
+    let (second_node, run) = start_node(&dir, SETTINGS);
+    assert!(has_notice(&run) && !is_latest_start_lost(&dir.0), "the run lacks the lines of the first node");
+
+    drop((first_node, second_node));
+    assert!(!has_notice(&start_node(&dir, SETTINGS).1));
+}
+
+#[test]
+fn benchmarks_displace_each_other_and_not_a_day_of_work() {
+    let dir = TempDir::new();
+    add_run(&dir, 20 * MB);
+    for _ in 0..6 {
+        add_run(&dir, RUN_BYTES);
+    }
+    add_run(&dir, 0);
+    assert_eq!(run_numbers(&dir), [1, 4, 5, 6, 7, 8]);
+    assert!(!dir.0.join("2").exists());
+}
+
+#[test]
+fn oldest_small_run_is_deleted_only_above_the_limit() {
+    let dir = TempDir::new();
+    let count = EARLIER_RUNS_BYTES / SMALL_RUN_BYTES;
+    for _ in 0..count {
+        add_run(&dir, SMALL_RUN_BYTES);
+    }
+
+    add_run(&dir, 1);
+    assert_eq!(run_numbers(&dir), Vec::from_iter(1..=count + 1));
+    add_run(&dir, 1);
+    assert_eq!(run_numbers(&dir), Vec::from_iter(2..=count + 2));
+}
+
+#[test]
+fn limit_deletes_only_output() {
+    let dir = TempDir::new();
+    let run = add_run(&dir, EARLIER_RUNS_BYTES + 1);
+    // The directory 2 belongs to another program.
+    let other_files =
+        ["1/node_1/wal.1", "1/Zoë's notes.log", "1/node_1.log", "2/node_1.1.log"].map(|name| dir.0.join(name));
+    for path in &other_files {
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "größer").unwrap();
+    }
+
+    add_run(&dir, 0);
+    assert_eq!(run_numbers(&dir), [3]);
+    assert_eq!(run.bytes(), 0);
+    for path in &other_files {
+        assert_eq!(fs::read_to_string(path).unwrap(), "größer");
+    }
+}
+
+#[test]
+fn node_keeps_its_first_part_and_the_two_newest() {
+    let dir = TempDir::new();
+    let (_runs_dir, run) = start_node(&dir, SETTINGS);
+    // With so many nodes, a part is full at 10 bytes.
+    let restart = || PartWriter::open(run.clone(), NodeId(2), RUN_BYTES / 30).unwrap();
+    let read_output = || {
+        let texts = run.file_names().unwrap().into_iter().flat_map(|name| fs::read_to_string(run.dir.join(name)));
+        texts.collect::<String>().replace('\n', " ")
+    };
+
+    let mut writer = restart();
+    for number in 1..=24 {
+        if number % 5 == 0 {
+            writer = restart();
+        }
+        writer.write(format!("{number:04}\n").as_bytes()).unwrap();
+        if number == 6 {
+            assert_eq!(read_output(), "0001 0002 0003 0004 0005 0006 ");
+        }
+    }
+    assert_eq!(read_output(), "0001 0002 0021 0022 0023 0024 raft-lab: this run lacks lines ");
+}
+
+#[test]
+#[cfg(feature = "client")] // the manual
+fn manual_states_the_limits() {
+    let page = crate::test_util::manual::read("client/docs/log.md");
+    for bytes in [RUN_BYTES, EARLIER_RUNS_BYTES, SMALL_RUN_BYTES] {
+        assert!(page.contains(&format!(" {} MB", bytes / MB)), "{bytes}");
+    }
+}

@@ -1,0 +1,67 @@
+//! Appends one node's lines to a run, and keeps them within the node's share of the run's size.
+//!
+//! The share is divided into three parts. The node keeps its first part and its two newest, so the lines from before
+//! and after a benchmark both survive it.
+
+use std::fs::File;
+use std::io::{self, Write};
+
+use super::limits::RUN_BYTES;
+use super::run::{Part, Run, ignore_not_found};
+use crate::files;
+use crate::types::NodeId;
+
+const FIRST_PART: u64 = 1;
+const NEWEST_PARTS_KEPT: u64 = 2;
+
+pub struct PartWriter {
+    run: Run,
+    /// The part that `file` writes to.
+    part: Part,
+    file: File,
+    part_bytes: u64,
+    /// A part is full at this size. Its last write may exceed it.
+    max_part_bytes: u64,
+}
+
+impl PartWriter {
+    /// Continues the node's newest part, if an earlier process has written one.
+    pub fn open(run: Run, node: NodeId, cluster_size: u64) -> io::Result<PartWriter> {
+        let newest_part = run.parts()?.into_iter().rfind(|part| part.node == node);
+        let part = newest_part.unwrap_or(Part { node, number: FIRST_PART });
+
+        let file = open_part(&run, &part)?;
+        let part_bytes = file.metadata()?.len();
+        let max_part_bytes = RUN_BYTES / cluster_size / (1 + NEWEST_PARTS_KEPT);
+        Ok(PartWriter { run, part, file, part_bytes, max_part_bytes })
+    }
+
+    /// Appends whole lines. They are not synced, so they survive a killed process, but not a power failure.
+    pub fn write(&mut self, lines: &[u8]) -> io::Result<()> {
+        if self.part_bytes >= self.max_part_bytes {
+            self.begin_next_part()?;
+        }
+
+        self.file.write_all(lines)?;
+        self.part_bytes += lines.len() as u64;
+        Ok(())
+    }
+
+    fn begin_next_part(&mut self) -> io::Result<()> {
+        self.part.number += 1;
+
+        let old_part = Part { number: self.part.number - NEWEST_PARTS_KEPT, ..self.part };
+        if old_part.number > FIRST_PART {
+            self.run.note_lost_lines()?;
+            ignore_not_found(files::remove_file(&self.run.path_of(&old_part)))?;
+        }
+
+        self.file = open_part(&self.run, &self.part)?;
+        self.part_bytes = 0;
+        Ok(())
+    }
+}
+
+fn open_part(run: &Run, part: &Part) -> io::Result<File> {
+    File::options().create(true).append(true).open(run.path_of(part))
+}

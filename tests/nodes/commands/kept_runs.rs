@@ -1,0 +1,319 @@
+//! Tests the runs: the log output that nodes keep in files, and that `client verify` and `client columns` read if they
+//! are given no file.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Output, Stdio};
+
+use super::cluster::client_command;
+use crate::common::client_harness::{assert_failure, utf8};
+use crate::common::{KillOnDrop, TempDir, TestCluster, copy_dir, free_port, wait_until};
+
+const LACKS_LINES: &str = "INCOMPLETE: no violation found, but the run lacks lines";
+
+/// Runs the client in `dir`, where it looks for the directory `runs`.
+fn run_client(dir: &TempDir, arguments: &[&str]) -> Output {
+    client_command(arguments).current_dir(dir.path()).output().unwrap()
+}
+
+#[track_caller]
+fn assert_verdict(dir: &TempDir, arguments: &[&str], expected_start: &str) {
+    let output = run_client(dir, &[&["verify"], arguments].concat());
+    let verdict = utf8(&output.stdout).lines().last().unwrap_or_default();
+    assert!(verdict.starts_with(expected_start), "{output:?}");
+    assert_eq!(output.status.code(), Some(if expected_start.contains("PASS") { 0 } else { 3 }));
+}
+
+fn saved_output(dir: &TempDir, arguments: &[&str]) -> String {
+    let output = run_client(dir, &[&["columns", "--raw"], arguments].concat());
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Starts nodes that keep their output in `dir/runs`.
+fn start_nodes(dir: &TempDir, size: usize, settings: &[(&str, &str)]) -> TestCluster {
+    let runs_dir = dir.path().join("runs");
+    TestCluster::start_with(size, &[&[("RUNS_DIR", runs_dir.to_str().unwrap())], settings].concat())
+}
+
+fn wait_for_kept_text(dir: &TempDir, text: &str) {
+    let read_run = || String::from_utf8(run_client(dir, &["columns", "--raw"]).stdout).unwrap();
+    wait_until(&format!("the newest run has {text}"), read_run, |output| output.contains(text));
+}
+
+/// Returns a directory with a run of release 0.17.0. Users store these files, so every later release must read them.
+fn stored_run() -> TempDir {
+    let dir = TempDir::new();
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/nodes/logs/kept-run"), &dir.path().join("runs/1"));
+    dir
+}
+
+#[test]
+fn each_start_of_the_cluster_is_a_run_with_marks() {
+    let dir = TempDir::new();
+    for text in ["Zoë's Monday", "Zoë's Tuesday"] {
+        let mut cluster = start_nodes(&dir, 3, &[("MARKS", "off"), ("COLOR", "always")]);
+        cluster.append("before the restart");
+        wait_for_kept_text(&dir, "HEARTBEAT  sent");
+        cluster.kill(2);
+        cluster.start_node(2);
+        cluster.append(text);
+        cluster.wait_for_equal_logs();
+        wait_for_kept_text(&dir, text);
+        wait_until("four START lines", || saved_output(&dir, &[]), |output| output.matches(" START ").count() == 4);
+    }
+
+    assert_verdict(&dir, &[], "run 2: PASS");
+    assert_verdict(&dir, &["--run", "1"], "run 1: PASS");
+    for (arguments, is_monday) in [(&[][..], false), (&["--run=1"], true)] {
+        let output = saved_output(&dir, arguments);
+        assert_eq!((output.contains("Monday"), output.contains("Tuesday")), (is_monday, !is_monday), "{output}");
+        assert!(output.lines().all(|line| line.contains(" #") && !line.contains('\x1b')), "{output}");
+    }
+}
+
+#[test]
+fn run_continues_while_lab_keeps_it_open() {
+    let dir = TempDir::new();
+    let mut cluster = start_nodes(&dir, 1, &[]);
+    wait_for_kept_text(&dir, " COMMIT ");
+    cluster.kill(1);
+
+    // The command ends the first run, because no node is running.
+    let _lab = KillOnDrop(client_command(&["keep-run-open"]).current_dir(dir.path()).spawn().unwrap());
+    wait_until("the run ends", || fs::read(dir.path().join("runs/.current")).unwrap(), Vec::is_empty);
+    for text in ["first", "second"] {
+        cluster.start_node(1);
+        cluster.append(text);
+        wait_for_kept_text(&dir, text);
+        cluster.kill(1);
+    }
+
+    assert_verdict(&dir, &[], "run 2: PASS");
+    assert_eq!(saved_output(&dir, &[]).matches(" START ").count(), 2);
+}
+
+#[test]
+fn stored_run_is_checked_shown_and_saved() {
+    let dir = stored_run();
+    assert_verdict(&dir, &[], "run 1: PASS");
+
+    let table = run_client(&dir, &["columns", "--width=200"]);
+    assert!(utf8(&table.stdout).contains("\"größer\""), "{table:?}");
+    assert!(utf8(&table.stderr).contains(" ago, 3 nodes, pre-vote on, "), "{table:?}");
+
+    fs::write(dir.path().join("run.log"), saved_output(&dir, &[])).unwrap();
+    assert_verdict(&dir, &["run.log"], "run.log: PASS");
+
+    let elsewhere = TempDir::new();
+    let mut verify = client_command(&["verify"]);
+    let output = verify.current_dir(elsewhere.path()).env("RUNS_DIR", dir.path().join("runs")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn run_that_lacks_lines_does_not_pass_even_when_saved() {
+    let dir = stored_run();
+    fs::rename(dir.path().join("runs/1/notice.unused"), dir.path().join("runs/1/notice.log")).unwrap();
+    assert_verdict(&dir, &[], &format!("run 1: {LACKS_LINES}"));
+
+    let saving = run_client(&dir, &["columns", "--raw"]);
+    assert!(utf8(&saving.stderr).contains("warning: the run lacks lines"), "{saving:?}");
+    let saved = utf8(&saving.stdout);
+    let from_notepad = format!("\u{feff}{}", saved.replace('\n', "\r\n"));
+    for text in [saved, &from_notepad] {
+        fs::write(dir.path().join("run.log"), text).unwrap();
+        assert_verdict(&dir, &["run.log"], &format!("run.log: {LACKS_LINES}"));
+        assert_eq!(saved_output(&dir, &["run.log"]), saved);
+    }
+
+    fs::write(dir.path().join("other.log"), include_str!("../logs/lab.log")).unwrap();
+    assert_verdict(&dir, &["run.log", "other.log"], "run.log, other.log: INCOMPLETE: of 2 runs 1 pass, 0 fail, 1 are");
+}
+
+#[test]
+fn long_list_of_runs_shows_those_near_the_selected_one() {
+    let dir = stored_run();
+    for number in 2..=30 {
+        copy_dir(&dir.path().join("runs/1"), &dir.path().join(format!("runs/{number}")));
+    }
+
+    let output = run_client(&dir, &["verify", "--run", "12"]);
+    let rows = Vec::from_iter(utf8(&output.stderr).lines().skip(1).map(|row| row.split(':').next().unwrap().trim()));
+    let expected = "… from run 1,run 8,run 9,run 10,run 11,> run 12,run 13,run 14,run 15,run 16,… to run 30,";
+    assert_eq!(rows.join(","), expected);
+    assert_verdict(&dir, &[], "run 30: PASS");
+}
+
+#[test]
+fn wrong_selection_is_explained() {
+    let dir = stored_run();
+    for (arguments, error) in [
+        (&["verify", "--run", "2"][..], "there is no run 2: the oldest is 1, and the newest is 1"),
+        (&["columns", "--run", "split-vote"], "Each start of the cluster is one run"),
+        (&["verify", "--run", "1", "run.log"], "--run cannot be used with a file"),
+    ] {
+        assert_failure(&run_client(&dir, arguments), 2, &[error]);
+    }
+
+    for command in ["verify", "columns"] {
+        let parts = ["there is no run in runs", "the directory in which you started `client cluster`"];
+        assert_failure(&run_client(&TempDir::new(), &[command]), 2, &parts);
+    }
+
+    // This is what a start on a full disk leaves behind.
+    fs::write(dir.path().join("runs/.in-use"), "").unwrap();
+    assert_failure(&run_client(&dir, &["verify"]), 2, &["could not keep its log output", "--run 1"]);
+    assert_verdict(&dir, &["--run", "1"], "run 1: PASS");
+}
+
+#[test]
+fn node_works_if_it_cannot_keep_its_output() {
+    let dir = TempDir::new();
+    fs::write(dir.path().join("runs"), "a file").unwrap();
+    let cluster = start_nodes(&dir, 1, &[]);
+
+    cluster.append("größer");
+    cluster.wait_for_log_lines(1, "größer", 2);
+    let has_warning = || cluster.stderr_lines(1).concat().contains("warning: cannot keep the log output in ");
+    cluster.wait_until("the warning", || has_warning().then_some(()));
+}
+
+/// Keeps a run that passes, and then restarts its node with a second part that `create_part` has created.
+#[cfg(target_os = "linux")]
+fn restart_with_part(dir: &TempDir, create_part: impl FnOnce(&Path)) -> TestCluster {
+    let mut cluster = start_nodes(dir, 1, &[]);
+    wait_for_kept_text(dir, " COMMIT ");
+    cluster.kill(1);
+    assert_verdict(dir, &[], "run 1: PASS");
+
+    create_part(&dir.path().join("runs/1/node_1.2.log"));
+    let mut command = cluster.node_command(1);
+    command.arg("--join-run=1");
+    cluster.start_node_with(1, command);
+    cluster
+}
+
+/// No gap in the marks shows the loss, because all lines of the second process are missing.
+#[test]
+#[cfg(target_os = "linux")] // /dev/full
+fn full_disk_stops_no_node_and_makes_the_run_incomplete() {
+    let dir = TempDir::new();
+    let cluster = restart_with_part(&dir, |part| std::os::unix::fs::symlink("/dev/full", part).unwrap());
+
+    cluster.append("größer");
+    cluster.wait_for_log_lines(1, "größer", 2);
+    cluster.wait_until("the warning", || cluster.stderr_lines(1).concat().contains("No space left").then_some(()));
+
+    fs::remove_file(dir.path().join("runs/1/node_1.2.log")).unwrap();
+    assert_verdict(&dir, &[], &format!("run 1: {LACKS_LINES}"));
+}
+
+/// A named pipe without a reader blocks its writer.
+#[test]
+#[cfg(target_os = "linux")] // mkfifo
+fn hanging_disk_stops_no_node_and_makes_the_run_incomplete() {
+    let dir = TempDir::new();
+    let create_pipe = |part: &Path| assert!(std::process::Command::new("mkfifo").arg(part).status().unwrap().success());
+    let cluster = restart_with_part(&dir, create_pipe);
+
+    // Each round prints at least one block of lines, so the queue for the file overflows.
+    for round in 1..=300 {
+        cluster.append("größer");
+        cluster.wait_for_log_lines(1, "größer", 2 * round);
+    }
+
+    let _reader = fs::File::open(dir.path().join("runs/1/node_1.2.log")).unwrap();
+    cluster.wait_until("the notice", || dir.path().join("runs/1/notice.log").exists().then_some(()));
+}
+
+/// A `client cluster` with one node, whose standard output the test reads.
+struct LocalCluster {
+    child: KillOnDrop,
+    address: String,
+    /// The lines up to the node's first COMMIT.
+    first_lines: String,
+}
+
+impl LocalCluster {
+    fn start(dir: &TempDir, flags: &[&str]) -> LocalCluster {
+        let port = free_port().to_string();
+        let timers = ["--election-timeout-ms=300-600", "--heartbeat-interval-ms=100"];
+        let mut command = client_command(&["cluster", "1", "--base-port", &port]);
+        command.args(timers).args(flags).current_dir(dir.path());
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = KillOnDrop(command.spawn().unwrap());
+
+        let mut reader = BufReader::new(child.stdout.as_mut().unwrap());
+        let mut first_lines = String::new();
+        while !first_lines.contains(" COMMIT ") {
+            assert_ne!(reader.read_line(&mut first_lines).unwrap(), 0, "{first_lines}");
+        }
+        LocalCluster { child, address: format!("127.0.0.1:{port}"), first_lines }
+    }
+
+    fn run_client(&self, arguments: &[&str]) -> String {
+        let output = client_command(arguments).env("CLUSTER", &self.address).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn type_line(&mut self, line: &str) {
+        writeln!(self.child.stdin.as_mut().unwrap(), "{line}").unwrap();
+    }
+
+    /// Returns the standard error.
+    fn quit(mut self) -> String {
+        self.type_line("quit");
+        assert!(self.child.wait().unwrap().success());
+        std::io::read_to_string(self.child.stderr.take().unwrap()).unwrap()
+    }
+}
+
+#[test]
+fn local_cluster_keeps_its_strings_and_its_output() {
+    let dir = TempDir::new();
+    let first = LocalCluster::start(&dir, &["--marks=off"]);
+    let (_, hint) = first.first_lines.split_once("later, start with --data-dir ").unwrap();
+    let data_dir = hint.lines().next().unwrap().to_string();
+    first.run_client(&["append", "größer"]);
+    assert_eq!(first.quit(), "");
+    assert_verdict(&dir, &[], "run 1: PASS");
+
+    let second = LocalCluster::start(&dir, &[]);
+    assert_eq!(second.run_client(&["log"]), "");
+    second.quit();
+
+    let continued = LocalCluster::start(&dir, &["--data-dir", &data_dir]);
+    assert!(continued.run_client(&["log"]).contains("größer"));
+    assert_eq!(continued.quit(), "");
+    assert_verdict(&dir, &[], "run 3: PASS");
+    assert_eq!(fs::read_to_string(dir.path().join("runs/.gitignore")).unwrap(), "*\n");
+}
+
+#[test]
+fn two_local_clusters_in_one_directory_keep_separate_runs() {
+    let dir = TempDir::new();
+    let mut older = LocalCluster::start(&dir, &[]);
+    let newer = LocalCluster::start(&dir, &[]);
+
+    older.type_line("stop 1\nstart 1");
+    let count_starts = |run| saved_output(&dir, &["--run", run]).matches(" START ").count();
+    wait_until("the restart is in the first run", || count_starts("1"), |count| *count == 2);
+    older.quit();
+    newer.quit();
+    assert_eq!(count_starts("2"), 1);
+}
+
+#[test]
+fn local_cluster_needs_the_directory_runs_only_for_its_data() {
+    let dir = TempDir::new();
+    fs::write(dir.path().join("runs"), "a file").unwrap();
+
+    let output = run_client(&dir, &["cluster", "1", "--base-port", &free_port().to_string()]);
+    assert_failure(&output, 1, &["cannot create a directory under runs/", "--data-dir"]);
+
+    let stderr = LocalCluster::start(&dir, &["--data-dir", "Zoë's data"]).quit();
+    assert!(stderr.starts_with("warning: the log output is not kept: "), "{stderr}");
+}
