@@ -1,8 +1,8 @@
 //! Selects one of the [runs](raft_lab::runs) that the nodes have kept, for a command that is given no file.
 
-use std::env;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::{env, fs};
 
 use raft_lab::runs::{self, Run};
 use raft_lab::text::{number, plain, shorten};
@@ -29,6 +29,11 @@ pub fn runs_dir() -> PathBuf {
 /// Returns the run that `--run` names, or else the newest. Lists the runs around it on standard error.
 pub fn select(command: &str, arguments: &Arguments) -> Result<Run, Failure> {
     let wanted_number = parse_run_flag(arguments)?;
+    if wanted_number.is_none() && is_stdin_a_file_with_text() {
+        // A verdict on the newest run would be taken for one on that file.
+        return Err(Failure::Usage("to read standard input, add -. To read a kept run, add --run N".to_string()));
+    }
+
     let dir = runs_dir();
     let mut all_runs = list(&dir)?;
     if all_runs.is_empty() {
@@ -58,6 +63,11 @@ fn parse_run_flag(arguments: &Arguments) -> Result<Option<u64>, Failure> {
         )));
     };
     Ok(Some(run_number))
+}
+
+/// A pipe means nothing, because `docker compose run -T` always provides one.
+fn is_stdin_a_file_with_text() -> bool {
+    fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file() && stdin.len() > 0)
 }
 
 fn list(dir: &Path) -> Result<Vec<Run>, Failure> {
@@ -142,7 +152,8 @@ fn describe(run: &Run) -> String {
     let age = format_age(started_at.elapsed().unwrap_or_default().as_secs() / 60);
     let main_settings = plain(settings.lines().next().unwrap_or_default());
     let kilobytes = run.bytes().div_ceil(1000);
-    format!("started {age} ago, {main_settings}, {kilobytes} kB")
+    let size = if kilobytes < 10_000 { format!("{kilobytes} kB") } else { format!("{} MB", kilobytes / 1000) };
+    format!("started {age} ago, {main_settings}, {size}")
 }
 
 fn format_age(minutes: u64) -> String {

@@ -1,8 +1,9 @@
 //! Reads the nodes' saved log output from files or standard input, for commands such as `client verify run.log`. The
 //! library's [`LogReader`] does the parsing. This file opens the input, and formats the messages about it.
 //!
-//! A log line may end with a *mark*, such as `#45sudh`, which consists of its line number and a checksum. A *run* is
-//! the output of one cluster. A file may contain several runs.
+//! A log line may end with a *mark*, such as `#45sudh`, which consists of its line number and a checksum. A file
+//! may contain several [runs](raft_lab::runs). It does not show where one ends, so the reader can tell only those of
+//! different clusters apart.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -23,6 +24,8 @@ const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verif
 /// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
 /// the image, which keeps the command's output out of `docker compose up`.
 const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
+/// Describes output for which [`Logs::has_lost_lines`] is true.
+pub const LOST_LINES: &str = "the run lacks lines, because it reached its size limit, or the disk was full or failing";
 /// The advice that `client verify` and `client columns` print for garbled lines: let `cmd` do the piping or redirection
 /// instead of PowerShell.
 pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII text in pipes and files. If you used it, \
@@ -36,7 +39,7 @@ pub enum Input<'a> {
 }
 
 impl<'a> Input<'a> {
-    /// Returns the files among the arguments. If there are none, selects a run that the nodes have kept.
+    /// Returns the files or the run's directory among the arguments. If there are none, selects a kept run.
     pub fn from_arguments(command: &str, arguments: &'a Arguments) -> Result<Input<'a>, Failure> {
         if arguments.positional.is_empty() {
             let run = kept_runs::select(command, arguments)?;
@@ -45,6 +48,11 @@ impl<'a> Input<'a> {
 
         if arguments.has("--run") {
             return Err(Failure::Usage("--run cannot be used with a file".to_string()));
+        }
+        if let [name] = &arguments.positional[..]
+            && let Some(run) = Run::from_dir(Path::new(name))
+        {
+            return Ok(Input::KeptRun(run));
         }
         Ok(Input::Files(&arguments.positional))
     }

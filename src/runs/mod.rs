@@ -8,12 +8,12 @@
 //!   7/
 //!     settings                 the cluster's settings. Only a directory with this file is a run
 //!     node_1.1.log, …          node_1's lines, in numbered *parts* (writer.rs)
-//!     notice.unused            one line, which says that the run lacks lines
+//!     .notice                  one line, which says that the run lacks lines
 //!     node_1/, …               with `client cluster`, the nodes' data. This module never touches it
 //! ```
 //!
-//! When lines are lost, `notice.unused` is renamed to `notice.log`, and so becomes a part of the output. Unlike a
-//! write, a rename works on a full disk.
+//! When lines are lost, `.notice` is renamed to `node_lines_lost.log`, and so becomes a part of the output, also for
+//! a shell's `node_*.log`. Unlike a write, a rename works on a full disk.
 
 mod begin;
 mod limits;

@@ -11,8 +11,8 @@ use crate::types::NodeId;
 use crate::types::field::node_id;
 
 pub(super) const SETTINGS_FILE: &str = "settings";
-pub(super) const UNUSED_NOTICE_FILE: &str = "notice.unused";
-pub(super) const NOTICE_FILE: &str = "notice.log";
+pub(super) const UNUSED_NOTICE_FILE: &str = ".notice";
+pub(super) const NOTICE_FILE: &str = "node_lines_lost.log";
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Run {
@@ -67,6 +67,12 @@ pub(super) fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
 impl Run {
     pub(crate) fn new(runs_dir: &Path, number: u64) -> Run {
         Run { number, dir: runs_dir.join(number.to_string()) }
+    }
+
+    /// Returns the run whose directory this is, if it is one.
+    pub fn from_dir(dir: &Path) -> Option<Run> {
+        let number = number(dir.file_name()?.to_str()?)?;
+        dir.join(SETTINGS_FILE).is_file().then(|| Run { number, dir: dir.to_owned() })
     }
 
     /// Returns the text of [`Settings::run_settings`](crate::settings::node::Settings::run_settings).

@@ -17,7 +17,7 @@ pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>) -> 
     let mut lines = vec![format!("data in {data_dir}")];
     if let Some(run) = &config.run {
         if run.dir == config.data_dir {
-            lines.push(format!("to continue with this data later, start with --data-dir {data_dir}"));
+            lines.push(format!("to continue with this data later, add --data-dir {data_dir} to this command"));
         }
         lines.push(format!("log output in {}; to check it, run client verify in this directory", run.dir.display()));
     }

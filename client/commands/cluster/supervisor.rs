@@ -161,7 +161,7 @@ impl Supervisor {
     pub fn run(mut self, events: &Receiver<SupervisorEvent>) -> Result<(), Failure> {
         loop {
             let timeout = self.time_until_quit().unwrap_or(RESTARTABLE_CHECK_INTERVAL);
-            let batch = self.receive_batch(events, timeout)?;
+            let batch = self.receive_and_print_batch(events, timeout)?;
             self.handle_batch(batch);
             self.output.flush()?;
 
@@ -192,13 +192,13 @@ impl Supervisor {
 
     /// Collects events until there is a pause. A pipe or file gets each line at once, because Ctrl-C may come at any
     /// moment.
-    fn receive_batch(
+    fn receive_and_print_batch(
         &mut self,
         events: &Receiver<SupervisorEvent>,
         timeout: Duration,
     ) -> Result<Vec<SupervisorEvent>, Failure> {
         let mut batch = Batch::new(timeout);
-        while let Ok(new_events) = batch.receive_more(events) {
+        while let Some(new_events) = batch.receive_more(events) {
             self.output.print_full_lines(new_events.iter().filter_map(SupervisorEvent::log_line))?;
         }
         Ok(batch.items)

@@ -5,10 +5,10 @@
 
 use raft_lab::verify::logs::{Hole, Logs};
 
+use crate::log_output::saved_logs::LOST_LINES;
+
 /// The maximum number of holes that are listed individually.
 const MAX_LISTED_HOLES: usize = 5;
-/// Describes output for which [`Logs::has_lost_lines`] is true.
-pub const LOST_LINES: &str = "the run lacks lines, because it reached its size limit, or the disk was full or failing";
 
 /// Returns a comma-separated list of the nodes that have no log output, or `None` if there are no such nodes.
 pub fn nodes_without_output(logs: &Logs) -> Option<String> {

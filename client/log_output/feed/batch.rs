@@ -15,6 +15,8 @@ pub const MAX_BATCH_LEN: usize = 10_000;
 const MAX_BATCH_TIME: Duration = Duration::from_millis(300);
 /// Under load, items pile up for this long between two reads, so that their senders need not wake this thread for each.
 const READ_INTERVAL: Duration = Duration::from_millis(2);
+/// A batch with more items indicates load. An election or a single append causes fewer.
+const MAX_LEN_WITHOUT_LOAD: usize = 100;
 
 /// A batch that is being collected.
 pub struct Batch<T> {
@@ -22,29 +24,38 @@ pub struct Batch<T> {
     /// How long to wait for the first item.
     timeout: Duration,
     first_item_at: Option<Instant>,
+    /// Whether all senders were dropped.
+    is_disconnected: bool,
 }
 
 impl<T> Batch<T> {
     pub fn new(timeout: Duration) -> Batch<T> {
-        Batch { items: Vec::new(), timeout, first_item_at: None }
+        Batch { items: Vec::new(), timeout, first_item_at: None, is_disconnected: false }
     }
 
-    /// Waits for more items, adds them, and returns them. An error means that the batch has ended.
-    pub fn receive_more(&mut self, receiver: &Receiver<T>) -> Result<&[T], RecvTimeoutError> {
-        let mut timeout = self.timeout;
-        if let Some(first_item_at) = self.first_item_at {
-            if self.items.len() >= MAX_BATCH_LEN || first_item_at.elapsed() >= MAX_BATCH_TIME {
-                return Err(RecvTimeoutError::Timeout);
-            }
+    /// Waits for more items, adds them, and returns them. Returns `None` when the batch has ended.
+    pub fn receive_more(&mut self, receiver: &Receiver<T>) -> Option<&[T]> {
+        let old_len = self.items.len();
+        let is_too_old = self.first_item_at.is_some_and(|at| at.elapsed() >= MAX_BATCH_TIME);
+        if old_len >= MAX_BATCH_LEN || is_too_old {
+            return None;
+        }
+        if old_len > MAX_LEN_WITHOUT_LOAD {
             thread::sleep(READ_INTERVAL);
-            timeout = QUIET_PERIOD;
         }
 
-        let old_len = self.items.len();
-        self.items.push(receiver.recv_timeout(timeout)?);
+        let timeout = if old_len == 0 { self.timeout } else { QUIET_PERIOD };
+        match receiver.recv_timeout(timeout) {
+            Ok(item) => self.items.push(item),
+            Err(error) => {
+                self.is_disconnected = error == RecvTimeoutError::Disconnected;
+                return None;
+            }
+        }
+
         self.items.extend(receiver.try_iter().take(MAX_BATCH_LEN));
         self.first_item_at.get_or_insert_with(Instant::now);
-        Ok(&self.items[old_len..])
+        Some(&self.items[old_len..])
     }
 }
 
@@ -52,10 +63,10 @@ impl<T> Batch<T> {
 /// timeout, and `None` if all senders were dropped.
 pub fn receive_batch<T>(receiver: &Receiver<T>, timeout: Duration) -> Option<Vec<T>> {
     let mut batch = Batch::new(timeout);
-    if let Err(RecvTimeoutError::Disconnected) = batch.receive_more(receiver) {
+    while batch.receive_more(receiver).is_some() {}
+
+    if batch.items.is_empty() && batch.is_disconnected {
         return None;
     }
-
-    while !batch.items.is_empty() && batch.receive_more(receiver).is_ok() {}
     Some(batch.items)
 }

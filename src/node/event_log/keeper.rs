@@ -67,8 +67,9 @@ impl Keeper {
 
     /// Never blocks. If the queue is full, the lines are dropped.
     pub fn send(&mut self, lines: &[u8]) {
-        for () in self.confirmations.try_iter() {
-            self.unconfirmed_count -= 1;
+        let written_count = self.confirmations.try_iter().count();
+        if written_count > 0 {
+            self.unconfirmed_count -= written_count;
             self.is_disk_stuck = false;
         }
 

@@ -325,8 +325,8 @@ fn quit_command_flushes_buffered_log_lines() {
     assert_eq!(count, STRING_COUNT, "last line: {:?}", stdout.lines().last());
 }
 
-/// Ctrl-C can come at any moment, so a line must not wait to be sorted with those that follow it. The web page does wait
-/// for that.
+/// Ctrl-C can come at any moment, so a line must not wait to be sorted with those that follow it. The web page does
+/// wait for that.
 #[test]
 fn line_is_printed_before_the_web_page_has_it() {
     let port = free_port();

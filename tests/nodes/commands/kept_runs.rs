@@ -99,6 +99,8 @@ fn stored_run_is_checked_shown_and_saved() {
     let dir = stored_run();
     assert_verdict(&dir, &[], "run 1: PASS");
 
+    assert_verdict(&dir, &["runs/1/"], "run 1: PASS");
+
     let table = run_client(&dir, &["columns", "--width=200"]);
     assert!(utf8(&table.stdout).contains("\"größer\""), "{table:?}");
     assert!(utf8(&table.stderr).contains(" ago, 3 nodes, pre-vote on, "), "{table:?}");
@@ -115,7 +117,7 @@ fn stored_run_is_checked_shown_and_saved() {
 #[test]
 fn run_that_lacks_lines_does_not_pass_even_when_saved() {
     let dir = stored_run();
-    fs::rename(dir.path().join("runs/1/notice.unused"), dir.path().join("runs/1/notice.log")).unwrap();
+    fs::rename(dir.path().join("runs/1/.notice"), dir.path().join("runs/1/node_lines_lost.log")).unwrap();
     assert_verdict(&dir, &[], &format!("run 1: {LACKS_LINES}"));
 
     let saving = run_client(&dir, &["columns", "--raw"]);
@@ -127,6 +129,9 @@ fn run_that_lacks_lines_does_not_pass_even_when_saved() {
         assert_verdict(&dir, &["run.log"], &format!("run.log: {LACKS_LINES}"));
         assert_eq!(saved_output(&dir, &["run.log"]), saved);
     }
+
+    let page = run_client(&dir, &["columns", "run.log", "--html", "-"]);
+    assert!(utf8(&page.stdout).contains(LACKS_LINES));
 
     fs::write(dir.path().join("other.log"), include_str!("../logs/lab.log")).unwrap();
     assert_verdict(&dir, &["run.log", "other.log"], "run.log, other.log: INCOMPLETE: of 2 runs 1 pass, 0 fail, 1 are");
@@ -166,6 +171,27 @@ fn wrong_selection_is_explained() {
     fs::write(dir.path().join("runs/.in-use"), "").unwrap();
     assert_failure(&run_client(&dir, &["verify"]), 2, &["could not keep its log output", "--run 1"]);
     assert_verdict(&dir, &["--run", "1"], "run 1: PASS");
+}
+
+#[test]
+#[cfg(target_os = "linux")] // /dev/stdin
+fn file_on_standard_input_does_not_get_the_verdict_of_a_run() {
+    let dir = stored_run();
+    let file = fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/client/wrong/two-votes.log")).unwrap();
+    let output = client_command(&["verify"]).current_dir(dir.path()).stdin(file).output().unwrap();
+    assert_failure(&output, 2, &["to read standard input, add -"]);
+}
+
+#[test]
+fn second_node_on_the_same_port_begins_no_run() {
+    let dir = TempDir::new();
+    let cluster = start_nodes(&dir, 1, &[]);
+    wait_for_kept_text(&dir, " COMMIT ");
+
+    let mut second_node = cluster.node_command(1).env("PRE_VOTE", "off").spawn().unwrap();
+    let _open_stdin = second_node.stdin.take();
+    assert_failure(&second_node.wait_with_output().unwrap(), 1, &["cannot listen on "]);
+    assert_verdict(&dir, &[], "run 1: PASS");
 }
 
 #[test]
@@ -213,7 +239,7 @@ fn full_disk_stops_no_node_and_makes_the_run_incomplete() {
 /// A named pipe without a reader blocks its writer.
 #[test]
 #[cfg(target_os = "linux")] // mkfifo
-fn hanging_disk_stops_no_node_and_makes_the_run_incomplete() {
+fn hanging_disk_stops_no_node_and_dropped_lines_are_noted_when_it_recovers() {
     let dir = TempDir::new();
     let create_pipe = |part: &Path| assert!(std::process::Command::new("mkfifo").arg(part).status().unwrap().success());
     let cluster = restart_with_part(&dir, create_pipe);
@@ -225,7 +251,7 @@ fn hanging_disk_stops_no_node_and_makes_the_run_incomplete() {
     }
 
     let _reader = fs::File::open(dir.path().join("runs/1/node_1.2.log")).unwrap();
-    cluster.wait_until("the notice", || dir.path().join("runs/1/notice.log").exists().then_some(()));
+    cluster.wait_until("the notice", || dir.path().join("runs/1/node_lines_lost.log").exists().then_some(()));
 }
 
 /// A `client cluster` with one node, whose standard output the test reads.
@@ -275,8 +301,8 @@ impl LocalCluster {
 fn local_cluster_keeps_its_strings_and_its_output() {
     let dir = TempDir::new();
     let first = LocalCluster::start(&dir, &["--marks=off"]);
-    let (_, hint) = first.first_lines.split_once("later, start with --data-dir ").unwrap();
-    let data_dir = hint.lines().next().unwrap().to_string();
+    let (_, hint) = first.first_lines.split_once("later, add --data-dir ").unwrap();
+    let data_dir = hint.split(' ').next().unwrap().to_string();
     first.run_client(&["append", "größer"]);
     assert_eq!(first.quit(), "");
     assert_verdict(&dir, &[], "run 1: PASS");
@@ -315,5 +341,5 @@ fn local_cluster_needs_the_directory_runs_only_for_its_data() {
     assert_failure(&output, 1, &["cannot create a directory under runs/", "--data-dir"]);
 
     let stderr = LocalCluster::start(&dir, &["--data-dir", "Zoë's data"]).quit();
-    assert!(stderr.starts_with("warning: the log output is not kept: "), "{stderr}");
+    assert!(stderr.starts_with("warning: the log output is not kept, "), "{stderr}");
 }
