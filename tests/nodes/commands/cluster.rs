@@ -325,24 +325,24 @@ fn quit_command_flushes_buffered_log_lines() {
     assert_eq!(count, STRING_COUNT, "last line: {:?}", stdout.lines().last());
 }
 
-/// Ctrl-C can come at any moment, so a line must not wait to be sorted with those that follow it. The web page does
-/// wait for that.
+/// Ctrl-C can come at any moment, so a line must not wait to be sorted with those that follow it.
 #[test]
-fn line_is_printed_before_the_web_page_has_it() {
-    let port = free_port();
-    let mut cluster = ClusterProcess::start_with(client_command(&[&format!("--http-base={port}")]), 1);
+fn line_is_printed_before_its_batch_ends() {
+    /// A batch ends after this time without a line.
+    const QUIET_PERIOD: Duration = Duration::from_millis(30);
+
+    let mut cluster = ClusterProcess::start(1);
     cluster.wait_for_line(&[" COMMIT "]);
     let mut node = TcpStream::connect(&cluster.addresses).unwrap();
 
-    // A busy machine can delay this test until the page has the line too, so one success is enough.
-    let was_printed_first = (1..=50).any(|round| {
-        let text = format!("Zoë's string {round}!");
-        writeln!(node, "append \"{text}\"").unwrap();
-        cluster.wait_for_line(&[" APPEND ", &text]);
-        !page_news(port).contains(&text)
+    // The request causes a line without using the disk. A busy machine can still delay it, so one success is enough.
+    let was_printed_at_once = (0..300).any(|_| {
+        let sent_at = Instant::now();
+        node.write_all(b"fault heal\n").unwrap();
+        cluster.wait_for_line(&[" FAULT "]);
+        sent_at.elapsed() < QUIET_PERIOD
     });
-    assert!(was_printed_first);
-    wait_at_most(TIMEOUT, "the page has a string", || page_news(port), |news| news.contains("Zoë's string 1!"));
+    assert!(was_printed_at_once);
 }
 
 fn page_news(port: u16) -> String {
