@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::Duration;
 
+use crate::event::Reason;
 use crate::event::notice::NotLeader;
 use crate::raft::ready::{Input, Refusal};
 use crate::settings::cluster::Cluster;
@@ -30,8 +31,10 @@ use crate::types::{Command, EntryId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
 /// A request still pending after this long gets an error, and its connection is closed. This happens only on a leader
-/// without a majority, which may stay leader indefinitely if it is not configured to step down (check-quorum).
+/// without a majority, which stays leader unless check-quorum is on.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+
+const NOT_YET_COMMITTED: &str = "not yet committed by this node; the write may still be committed";
 
 /// The requests waiting for a result from the algorithm. `C` identifies the client, which in a real node is a
 /// connection.
@@ -68,11 +71,30 @@ pub struct Response<C> {
     pub line: Option<ClientLine>,
 }
 
+impl<C> Response<C> {
+    /// Builds the response to a write that the leader does not append, because no majority has answered for `silence`.
+    pub fn refused_without_majority(request: Request, client: C, silence: Duration) -> Response<C> {
+        let answer = Answer::error(ErrorCode::NoLeader, "the leader has no majority; the write was rejected");
+        let line = ClientLine::without_majority(&request, "refused", silence);
+        Response { client, request, answer, line: Some(line) }
+    }
+}
+
 /// A line of log output with the event type CLIENT, which reports the outcome of a request.
 pub struct ClientLine {
     /// The deduplication key. Lines with the same key are counted instead of repeated.
     pub about: String,
     pub text: String,
+}
+
+impl ClientLine {
+    /// Builds a line such as `append "SET 5" refused: no majority has answered for 6.001 s`.
+    fn without_majority(request: &Request, outcome: &str, silence: Duration) -> ClientLine {
+        // The key leaves out the time, so that retries count as repeats.
+        let about = format!("{} {outcome}", describe(request));
+        let text = format!("{about}: {}", Reason::NoAnswers { quiet: silence });
+        ClientLine { about, text }
+    }
 }
 
 impl<C> Pending<C> {
@@ -139,6 +161,20 @@ impl<C> Requests<C> {
         Routing::Algorithm(input)
     }
 
+    pub fn is_pending(&self, token: Token) -> bool {
+        self.pending.contains_key(&token)
+    }
+
+    /// Stops waiting for the commit of a write, because no majority has answered for `silence`. Its entry stays in the
+    /// log. Returns the response, or `None` if the write is not pending.
+    pub fn abandon_without_majority(&mut self, token: Token, silence: Duration) -> Option<Response<C>> {
+        let Pending { client, request, .. } = self.pending.remove(&token)?;
+
+        let answer = Answer::error(ErrorCode::Unconfirmed, NOT_YET_COMMITTED);
+        let line = ClientLine::without_majority(&request, "answered unknown", silence);
+        Some(Response { client, request, answer, line: Some(line) })
+    }
+
     /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
     pub fn pop_timed_out(&mut self, now: Duration) -> Option<Response<C>> {
         // Tokens increase, so the first entry is the oldest request.
@@ -152,7 +188,7 @@ impl<C> Requests<C> {
         let text = if pending.request.is_linearizable_read() {
             "no majority confirmed that this node is still the leader; the read failed"
         } else {
-            "not yet committed by this node; the write may still be committed"
+            NOT_YET_COMMITTED
         };
         Some(pending.respond(Answer::error(ErrorCode::Unconfirmed, text)))
     }

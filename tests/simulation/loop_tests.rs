@@ -21,18 +21,23 @@ use crate::wire::peer::decode;
 
 /// The duration of a slow sync. It is chosen so that a leader that is silent for two syncs in a row exceeds the minimum
 /// election timeout, which is 60 ms here. A real node's timers are 100 times longer, so for it this would be 3.1–3.5 s.
-const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
+pub const SLOW_SYNC: (Micros, Micros) = (31 * MS, 35 * MS);
 const GROUP_COMMIT_MICROS: Micros = GROUP_COMMIT_DELAY.as_micros() as Micros;
 /// The index of the client that `idle_cluster` adds. It sends no requests, and serves only as a timer for `run_for`.
 const IDLE_CLIENT: usize = 0;
 
-/// Returns an idle cluster of three nodes, and the index of its leader.
 fn idle_cluster(seed: u64) -> (World, usize) {
+    let pre_vote = true;
+    idle_cluster_with(seed, pre_vote)
+}
+
+/// Returns an idle cluster of three nodes, and the index of its leader.
+pub fn idle_cluster_with(seed: u64, pre_vote: bool) -> (World, usize) {
     let mut rng = Random::from_seed(seed);
     let base = Profile::with_tcp_and_healthy_disks(Profile::generate(&mut rng), &mut rng);
     let profile = Profile {
         size: 3,
-        pre_vote: true,
+        pre_vote,
         uses_production_time: false,
         delay: (5, 50),
         sync_time: (5, 5),
@@ -51,7 +56,7 @@ fn idle_cluster(seed: u64) -> (World, usize) {
     (world, leader)
 }
 
-fn run_for(world: &mut World, duration: Micros) {
+pub fn run_for(world: &mut World, duration: Micros) {
     let end = world.now + duration;
     // Time jumps from one event to the next. Wake the idle client at `end`, so that it does not jump past that.
     world.schedule_client_wakeup(IDLE_CLIENT, duration);
@@ -67,7 +72,7 @@ fn append_and_run_for(world: &mut World, node: usize, duration: Micros) {
     run_for(world, duration);
 }
 
-fn clear_trace(world: &mut World) {
+pub fn clear_trace(world: &mut World) {
     world.trace = Trace::unbounded();
 }
 

@@ -96,6 +96,16 @@ impl Connection {
         result
     }
 
+    /// Like [`Connection::call`], for an append that has arrived over XML-RPC.
+    pub fn call_xml_rpc_append(&self, request: Request) -> io::Result<Reply> {
+        let (sender, receiver) = channel();
+        self.node.inbox.push(Incoming::XmlRpcAppend { request, reply: ReplyTo::Thread(sender) });
+        let result = receiver.recv().map_err(io::Error::other);
+
+        self.node.pause_gate.wait_if_paused();
+        result
+    }
+
     /// Sends a request to the raft loop and waits for the reply. If the loop is blocked in a disk sync for longer than
     /// [`SYNC_PATIENCE`], builds the reply without it.
     fn call_or_answer_during_sync(&self, request: &Request) -> io::Result<Reply> {

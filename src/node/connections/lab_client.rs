@@ -111,7 +111,12 @@ impl LabClient<'_> {
     /// Sends a request to the raft loop. Returns whether this node is the leader (for a status request), or whether the
     /// string was committed (for an append).
     fn call(&self, request: Request) -> bool {
-        match self.conn.call(request, &ReplyChannel::new()) {
+        let reply = match request {
+            Request::Append { .. } => self.conn.call_xml_rpc_append(request),
+            _ => self.conn.call(request, &ReplyChannel::new()),
+        };
+
+        match reply {
             Ok(Reply::Answer(Answer::Status(status))) => status.role == Role::Leader,
             Ok(Reply::Answer(Answer::Appended(_))) => true,
             _ => false,

@@ -106,14 +106,40 @@ fn xml_rpc_calls_return_true_only_on_leader() {
 }
 
 #[test]
-fn xml_rpc_append_returns_false_without_majority() {
-    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+fn xml_rpc_append_returns_false_when_the_leader_steps_down() {
+    let mut cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "on")]);
     let leader = cluster.wait_for_leader();
     (1..=3).filter(|node| *node != leader).for_each(|node| cluster.kill(node));
     assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 0");
-    assert_eq!(send_request(&cluster, leader, IS_LEADER_CALL), "200 0", "the leader must have stepped down");
+
+    cluster.wait_for_log_lines(leader, "leader -> follower: no majority has answered", 1);
+    assert_eq!(send_request(&cluster, leader, IS_LEADER_CALL), "200 0");
     assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 0");
     cluster.wait_for_log_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
+}
+
+/// `tests/simulation/xml_rpc_tests.rs` checks the timing, and slow disks and links.
+#[test]
+fn xml_rpc_append_returns_false_on_a_leader_without_majority() {
+    let mut cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+    let leader = cluster.wait_for_leader();
+    let followers = cluster.other_nodes(leader);
+    followers.iter().for_each(|node| cluster.kill(*node));
+
+    // A request of the line protocol keeps waiting.
+    let mut patient_client = cluster.connect_or_fail(leader);
+    patient_client.send("append \"geduldig\"\n").unwrap();
+    cluster.wait_for_log_lines(leader, "\"geduldig\" from client", 1);
+
+    assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 0");
+    assert_eq!(send_request(&cluster, leader, SPECIAL_CHARS_CALL), "200 0");
+    cluster.wait_for_log_lines(leader, ": no majority has answered for ", 2);
+    assert!(cluster.log_lines_with(leader, "APPEND").iter().all(|line| !line.contains("a < b")));
+    assert_eq!(send_request(&cluster, leader, IS_LEADER_CALL), "200 1");
+
+    cluster.start_node(followers[0]);
+    assert!(patient_client.read_line().unwrap().starts_with("ok "));
+    assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 1");
 }
 
 #[test]

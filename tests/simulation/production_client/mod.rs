@@ -36,7 +36,7 @@ use super::node::to_node_id;
 use super::profile::{MS, Micros, chance_per_mille, from_production_time, to_production_time};
 use super::reads::PendingRead;
 use super::workload::PendingWrite;
-use super::world::{SimEvent, World};
+use super::world::{ReplyTo, SimEvent, World};
 
 /// The default of `client --timeout`.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -390,11 +390,19 @@ impl World {
         Ok(())
     }
 
-    /// Sends a one-off request to `node`. No client has a connection with socket id 0, so the reply is discarded.
+    /// Sends a one-off request to `node`, whose reply is discarded.
     pub fn inject_request(&mut self, node: usize, request: Request) {
-        let socket = Socket { id: 0, client: 0, node, incarnation: self.nodes[node].incarnation, delay: 0 };
-        let sent = SentRequest { socket, sequence_number: UNNUMBERED, request };
+        let sent = SentRequest { socket: self.unused_socket(node), sequence_number: UNNUMBERED, request };
         self.schedule_client_event(0, ClientEvent::Request(sent));
+    }
+
+    pub fn discarded_reply(&self, node: usize) -> ReplyTo {
+        ReplyTo::ProductionClient { socket: self.unused_socket(node), sequence_number: UNNUMBERED }
+    }
+
+    /// No client has a connection with socket id 0.
+    fn unused_socket(&self, node: usize) -> Socket {
+        Socket { id: 0, client: 0, node, incarnation: self.nodes[node].incarnation, delay: 0 }
     }
 }
 
