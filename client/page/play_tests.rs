@@ -13,7 +13,7 @@ use raft_lab::verify::logs::{LogReader, Logs, Verdict, check_properties};
 use raft_lab::verify::property::Property;
 
 use super::*;
-use crate::stories::SCENARIOS;
+use crate::stories::{SCENARIOS, SCENARIOS_WITHOUT_PRE_VOTE};
 
 #[path = "../../tests/simulation/released.rs"]
 mod released;
@@ -103,7 +103,7 @@ fn built_in_stories_have_expected_verdict() {
 #[test]
 fn all_claims_in_built_in_stories_hold() {
     let mut claim_count = 0;
-    for NamedStory { name, text } in PAGE_STORIES.iter().chain(SCENARIOS) {
+    for NamedStory { name, text } in PAGE_STORIES.iter().chain(SCENARIOS).chain(SCENARIOS_WITHOUT_PRE_VOTE) {
         let lab_line = text.lines().find(|line| line.starts_with("lab ")).expect("the story has no `lab` line");
         let without_pre_vote =
             if lab_line.contains('=') { lab_line.to_string() } else { format!("{lab_line} pre-vote=off") };

@@ -7,7 +7,7 @@ use raft_lab::play;
 
 use super::level::LEVELS;
 use super::link::decode_fragment;
-use super::{PAGE_STORIES, guide_section};
+use super::{PAGE_STORIES, SCENARIOS, SCENARIOS_WITHOUT_PRE_VOTE, guide_section};
 use crate::manual;
 
 const GUIDE: &str = "client/docs/raft.md";
@@ -134,13 +134,13 @@ fn manual_lists_every_story_and_level() {
     }
 }
 
-/// If a story has no setting for pre-vote, `client scenario --live` narrates it on nodes that have it on or off. So its
-/// comments must not simply say that a pre-vote happens.
+/// If a story has no setting for pre-vote, `client scenario --live` runs its file on nodes that have it on or off. So
+/// its comments must not simply say that a pre-vote happens.
 #[test]
 fn stories_for_either_setting_do_not_assume_pre_vote() {
-    let qualifiers = ["by default", "with pre-vote", "without pre-vote"];
+    let qualifiers = ["pre_vote=on", "with pre-vote", "without pre-vote"];
 
-    for story in PAGE_STORIES.iter().chain(super::SCENARIOS) {
+    for story in PAGE_STORIES {
         // The other stories run only in the simulator.
         let Ok(runnable) = RunnableStory::parse(story.name, story.text) else { continue };
         if runnable.pre_vote.is_some() {
@@ -152,6 +152,23 @@ fn stories_for_either_setting_do_not_assume_pre_vote() {
             let mentions_pre_vote = line.contains("pre-vote") || line.contains("pre-cand");
             let is_qualified = qualifiers.iter().any(|qualifier| line.contains(qualifier));
             assert!(!mentions_pre_vote || is_qualified, "{}: {line}", story.name);
+        }
+    }
+}
+
+#[test]
+fn scenarios_for_either_setting_have_comments_without_pre_vote() {
+    let steps = |text: &'static str| Vec::from_iter(text.lines().filter(|line| !line.starts_with(['#', '?'])).skip(1));
+
+    for story in SCENARIOS {
+        if RunnableStory::parse(story.name, story.text).unwrap().pre_vote.is_some() {
+            continue;
+        }
+
+        let variant = SCENARIOS_WITHOUT_PRE_VOTE.iter().find(|variant| variant.name == story.name).unwrap_or(story);
+        assert_eq!(steps(variant.text), steps(story.text), "{}", story.name);
+        for comment in variant.text.lines().filter(|line| line.starts_with(['#', '?'])) {
+            assert!(!comment.to_lowercase().contains("pre-"), "{}: {comment}", story.name);
         }
     }
 }

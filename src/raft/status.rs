@@ -57,6 +57,10 @@ impl Raft {
         self.config.election_timeout
     }
 
+    pub(crate) fn uses_pre_vote(&self) -> bool {
+        self.config.pre_vote
+    }
+
     /// Returns the time since this node last heard from its leader or, on a leader, from a majority. Returns `None` if
     /// no leader is known.
     pub fn time_since_contact(&self) -> Option<Duration> {

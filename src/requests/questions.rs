@@ -80,6 +80,7 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
         busy: Some(metrics.busy),
         cluster: hello.cluster,
         missing: raft.missing_entry(),
+        pre_vote: Some(raft.uses_pre_vote()),
     }
 }
 

@@ -74,7 +74,7 @@ const ANSWERS: &[&str] = &[
      log-len=3 log-bytes=400 snapshot-bytes=2345 keys=2 peers=node_2:up,node_3:down progress=node_2:8:7,node_3:1:0 \
      heard=0.012 size=3 uptime=12.3 syncs=5 sent=77 untrusted=node_3:other-disk entries=90 \
      entries-per-second=20 sent-bytes=800 queue=6 syncing=2.3 election-timeout-ms=6000-10000 busy=yes \
-     cluster=93564c4b72ec84b5 missing=5@3",
+     cluster=93564c4b72ec84b5 missing=5@3 pre-vote=no",
     "status node=node_1 role=pre-candidate term=0 leader=none last=0@0 commit=0 applied=0 \
      leader-commit=0 snapshot=0@0 log-len=0 log-bytes=0 snapshot-bytes=0 keys=0 peers=none progress=none heard=never \
      size=1 uptime=0.0 syncs=0 sent=0 untrusted=none entries=0 entries-per-second=0 sent-bytes=0 queue=0",

@@ -124,6 +124,8 @@ status! {
     "cluster=" cluster: ClusterId,
     /// The committed entry that the node has lost, while it waits for that entry.
     "missing=" missing: EntryId,
+    /// Whether the node runs with pre-vote and check-quorum.
+    "pre-vote=" pre_vote: bool,
 }
 
 /// The encoder (`push`) and the parser (`take`) of all fields, for `Answer::Status` in `client.rs`. That variant holds

@@ -1,16 +1,14 @@
-//! Parses the flags of `client scenario`, and checks them against what a scenario needs.
+//! Parses the flags of `client scenario`.
 //!
 //! A scenario is a text script for a cluster. It normally runs on a *temporary* cluster that the command starts. With
-//! `--live` or `--cluster`, it runs on a *live* cluster, which the user has started. The flags for the timers and for
-//! pre-vote then only tell the command how those nodes are configured.
+//! `--live` or `--cluster`, it runs on a *live* cluster, which the user has started. The flags for the timers then only
+//! tell the command how those nodes are configured.
 
 use std::path::PathBuf;
 
 use raft_lab::settings::node::Settings;
 
 use crate::local_node::parse_node_settings;
-use crate::net::status::SizeMismatch;
-use crate::stories::scenario::runnable_story::RunnableStory;
 use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;
 
@@ -36,9 +34,6 @@ pub struct ScenarioConfig<'a> {
     pub node_flags: Vec<String>,
     /// The result of parsing `node_flags`.
     pub node_settings: Settings,
-    /// False if `--pre-vote off` says that the user's running nodes have pre-vote off. On a temporary cluster, only
-    /// the scenario itself can turn pre-vote off.
-    pub pre_vote: bool,
     /// The value of `--keep`: the directory in which the nodes' log output is saved.
     pub keep_dir: Option<PathBuf>,
     pub quiet: bool,
@@ -47,7 +42,6 @@ pub struct ScenarioConfig<'a> {
 impl<'a> ScenarioConfig<'a> {
     pub fn from_arguments(options: &'a Options, arguments: &Arguments) -> Result<ScenarioConfig<'a>, Failure> {
         let is_live = arguments.has("--live") || arguments.has("--cluster");
-        let pre_vote = parse_pre_vote(arguments, is_live)?;
 
         let timers = choose_timers(arguments, is_live)?;
         let node_flags = vec![
@@ -59,43 +53,7 @@ impl<'a> ScenarioConfig<'a> {
 
         let keep_dir = arguments.value("--keep").map(PathBuf::from);
         let quiet = arguments.has("--quiet");
-        Ok(ScenarioConfig { options, is_live, node_flags, node_settings, pre_vote, keep_dir, quiet })
-    }
-
-    /// Fails if the user's running cluster lacks the size or the pre-vote setting that `scenario` needs.
-    pub fn check_live_cluster(&self, scenario: &RunnableStory) -> Result<(), Failure> {
-        let name = &scenario.name;
-        let help = "help: omit --live and --cluster";
-
-        let needed_size = scenario.size;
-        let actual_size = self.options.cluster.size();
-        if actual_size != needed_size {
-            if let Some(mismatch) = SizeMismatch::poll(self.options) {
-                return Err(Failure::Usage(format!("{name} needs {needed_size} nodes, and {mismatch}")));
-            }
-            let message = format!("{name} needs {needed_size} nodes, but the cluster has {actual_size}; {help}");
-            return Err(Failure::Usage(message));
-        }
-
-        // A scenario may work with either setting.
-        let Some(needs_pre_vote) = scenario.pre_vote else { return Ok(()) };
-        if needs_pre_vote && !self.pre_vote {
-            return Err(Failure::Usage(format!("{name} needs nodes with pre-vote; {help}")));
-        }
-        if !needs_pre_vote && self.pre_vote {
-            let alternative = "pass --pre-vote off if your nodes run with that setting";
-            return Err(Failure::Usage(format!("{name} needs nodes without pre-vote; {help}, or {alternative}")));
-        }
-        Ok(())
-    }
-}
-
-/// Returns whether pre-vote is on.
-fn parse_pre_vote(arguments: &Arguments, is_live: bool) -> Result<bool, Failure> {
-    match arguments.value("--pre-vote") {
-        None | Some("on") => Ok(true),
-        Some("off") if is_live => Ok(false),
-        _ => Err(Failure::Usage("--pre-vote: expected on, or off together with --live or --cluster".to_string())),
+        Ok(ScenarioConfig { options, is_live, node_flags, node_settings, keep_dir, quiet })
     }
 }
 

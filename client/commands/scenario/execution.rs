@@ -34,8 +34,8 @@ pub fn run_scenario(config: &ScenarioConfig, scenario: &RunnableStory, is_first:
         None => None,
     };
 
-    // A scenario may require its own pre-vote setting.
-    let pre_vote = scenario.pre_vote.unwrap_or(config.pre_vote);
+    // A plain `lab 3` has pre-vote on, as in the simulator.
+    let pre_vote = scenario.pre_vote.unwrap_or(true);
     let settings = Settings { pre_vote, ..config.node_settings.clone() };
 
     let narrator = if config.quiet { Narrator::quiet() } else { Narrator::new() };

@@ -3,11 +3,12 @@
 //! A scenario is a text script of steps, such as `crash 1`, and of assertions about the nodes' log output. The help
 //! text and the `stories` module call it a *story*, and its assertions *claims*.
 //!
-//! `selection.rs` loads the scenarios, `config.rs` parses the flags, and `execution.rs` runs one scenario. This file
-//! runs them one after the other, and prints the summary.
+//! `selection.rs` loads the scenarios, `config.rs` parses the flags, `live.rs` fits the scenarios to the user's
+//! cluster, and `execution.rs` runs one scenario. This file runs them one after the other, and prints the summary.
 
 mod config;
 mod execution;
+mod live;
 mod log_files;
 mod selection;
 
@@ -38,10 +39,11 @@ Without STORY, they are listed. To write your own, see client/docs/stories.md.
 
 Options:
   --live           Use the running cluster instead of a temporary one. It needs
-                   FAULTS=on and as many nodes as the story. If the nodes have
-                   non-default timers, pass the same values here
+                   FAULTS=on and as many nodes as the story. The story runs with
+                   the nodes' setting for pre-vote, or says that it needs the
+                   other. If the nodes have non-default timers, pass the same
+                   values here
   --cluster LIST   Like --live, with the nodes at these addresses
-  --pre-vote off   The running nodes have pre-vote off. Some stories need that
   --lab-timers     Use the default timers of a node: election timeout 6-10 s,
                    heartbeat every 2 s
   --election-timeout-ms, --heartbeat-interval-ms
@@ -63,7 +65,6 @@ Exit codes: 0 all passed, 1 a story failed, 2 usage error.
         ("--quiet", None),
         ("--election-timeout-ms", Some("LOW-HIGH")),
         ("--heartbeat-interval-ms", Some("MS")),
-        ("--pre-vote", Some("on|off")),
     ],
     action: Action::Dynamic(choose_action),
 };
@@ -85,9 +86,13 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         return Ok(());
     }
 
-    let scenarios = load_scenarios(&selectors)?;
+    let mut scenarios = load_scenarios(&selectors)?;
     let config = ScenarioConfig::from_arguments(options, arguments)?;
-    check_before_running(&config, &scenarios)?;
+    if config.is_live {
+        scenarios = live::fit_to_cluster(options, scenarios)?;
+    }
+
+    check_keep_dir(&config, &scenarios)?;
     run_all(&config, &scenarios)
 }
 
@@ -106,14 +111,8 @@ fn ask_for_selectors() -> Result<Vec<String>, Failure> {
     Ok(answer.split_whitespace().map(str::to_string).collect())
 }
 
-/// Fails before any scenario has run if the running cluster is unsuitable, or if the path of `--keep` is invalid.
-fn check_before_running(config: &ScenarioConfig, scenarios: &[RunnableStory]) -> Result<(), Failure> {
-    if config.is_live {
-        for scenario in scenarios {
-            config.check_live_cluster(scenario)?;
-        }
-    }
-
+/// Fails before any scenario has run if the path of `--keep` is invalid.
+fn check_keep_dir(config: &ScenarioConfig, scenarios: &[RunnableStory]) -> Result<(), Failure> {
     if let Some(keep_dir) = &config.keep_dir {
         for scenario in scenarios {
             // This only tests that the files can be opened. `run_scenario` opens them again.

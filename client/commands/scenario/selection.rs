@@ -11,7 +11,7 @@ use raft_lab::text::number;
 
 use crate::stories::level::LEVELS;
 use crate::stories::scenario::runnable_story::RunnableStory;
-use crate::stories::{self, NamedStory, PAGE_STORIES, SCENARIOS};
+use crate::stories::{self, NamedStory, PAGE_STORIES, SCENARIOS, SCENARIOS_WITHOUT_PRE_VOTE};
 use crate::terminal::container;
 use crate::terminal::options::format_suggestion;
 use crate::terminal::output::{Failure, print};
@@ -56,6 +56,14 @@ fn load_scenario(selector: &str) -> Result<RunnableStory, Failure> {
     // A scenario that cannot be read is a usage error. Exit code 1 would mean that it has run and failed.
     let text = read_file_or_stdin(selector).map_err(|failure| Failure::Usage(failure.message().to_string()))?;
     parse_scenario(selector, &text)
+}
+
+/// Replaces a built-in scenario whose comments describe a pre-vote. Returns any other scenario unchanged.
+pub fn narrated_without_pre_vote(scenario: RunnableStory) -> Result<RunnableStory, Failure> {
+    match SCENARIOS_WITHOUT_PRE_VOTE.iter().find(|builtin| builtin.name == scenario.name) {
+        Some(builtin) => parse_builtin(builtin),
+        None => Ok(scenario),
+    }
 }
 
 /// Finds a built-in scenario by its name, or by its position in the list, which starts at 1.

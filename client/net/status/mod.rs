@@ -1,8 +1,8 @@
 //! Polls the nodes for their status, and draws conclusions from the replies.
 //!
 //! `poll.rs` requests the status of all nodes. `faults.rs` asks a node for its active faults.
-//! `discovery.rs` finds the cluster's addresses, and `size_mismatch.rs` checks their number. This file finds
-//! the leader and the untrusted nodes among the statuses.
+//! `discovery.rs` finds the cluster's addresses, and `size_mismatch.rs` checks their number. `pre_vote.rs` compares the
+//! nodes' settings. This file finds the leader and the untrusted nodes among the statuses.
 //!
 //! A node that has lost its disk is *untrusted*. Its votes do not count until the user *readmits* it with `client
 //! readmit`, which commits a log entry that registers the new disk. Each status lists the nodes that its sender
@@ -11,6 +11,7 @@
 mod discovery;
 mod faults;
 mod poll;
+mod pre_vote;
 mod size_mismatch;
 
 use std::time::Duration;
@@ -21,6 +22,7 @@ use raft_lab::wire::client::NodeStatus;
 pub use discovery::{discover_cluster, loopback_cluster};
 pub use faults::query_active_faults;
 pub use poll::{PolledNode, connect_with_status, node_failures, poll_all, poll_node, statuses_of};
+pub use pre_vote::common_pre_vote;
 pub use size_mismatch::SizeMismatch;
 
 /// The lower bound of the default election timeout. It is assumed for a node that does not report its own.

@@ -19,9 +19,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_lab::event::{Event, EventKind};
 use raft_lab::play::{Instruction, Line};
-use raft_lab::types::{Command, EntryId, NodeId, Role, Term};
+use raft_lab::types::{Command, EntryId, NodeId, Term};
 use raft_lab::wire::client::Request;
 use raft_lab::wire::fault::Fault;
 
@@ -42,8 +41,6 @@ pub struct Interpreter<'a> {
     /// The highest log index and term in the cluster before the story. A story is written for a new cluster, so these
     /// values are added to the indexes and terms that it mentions.
     story_base: EntryId,
-    /// Whether the story's comments and questions are printed.
-    is_narrating: bool,
 }
 
 pub struct FinishedStory {
@@ -58,23 +55,18 @@ impl Interpreter<'_> {
             faults: StoryFaults::new(story.size),
             claims: ClaimChecker::default(),
             story_base: EntryId::ZERO,
-            is_narrating: true,
         };
 
         for (index, line) in story.lines.iter().enumerate() {
             let later_lines = &story.lines[index + 1..];
             match &line.says {
                 Instruction::Lab { .. } => interpreter.prepare_cluster(story)?,
-                Instruction::Words(_) | Instruction::Question(..) if !interpreter.is_narrating => {}
                 Instruction::Words(comment) => interpreter.print_comment(comment)?,
                 Instruction::Question(question, choices) => interpreter.ask_question(question, choices)?,
                 Instruction::Claim(claim) => {
                     interpreter.claims.check(interpreter.harness, claim, line, interpreter.story_base)?;
                 }
-                _ => {
-                    interpreter.run_command(line, later_lines)?;
-                    interpreter.check_narration(story)?;
-                }
+                _ => interpreter.run_command(line, later_lines)?,
             }
         }
 
@@ -156,30 +148,13 @@ impl Interpreter<'_> {
         let explanation = if silence.is_some_and(|elapsed| elapsed <= timeout) {
             "Another client may be reading. Stop it if the story fails."
         } else {
-            "That is normal with PRE_VOTE=off (pass --pre-vote off to skip the wait), or with longer timers."
+            "That is normal if the nodes have longer timers than this command assumes."
         };
         self.harness.narrator.print_paragraph(explanation)?;
         Ok(())
     }
 
     // ---- comments and questions ----------------------------------------------------------------
-
-    /// Turns the narration off if it is written for pre-vote, and the nodes turn out to run without. A node's status
-    /// does not have that setting, but its first election shows it.
-    fn check_narration(&mut self, story: &RunnableStory) -> ScenarioResult {
-        if !self.is_narrating || story.pre_vote != Some(true) {
-            return Ok(());
-        }
-
-        let mut events = self.harness.lines.events_since(self.claims.story_start_line);
-        if events.any(skips_pre_vote) {
-            self.is_narrating = false;
-            self.harness.narrator.print_comment(
-                "This story needs pre-vote, but your nodes have it off. It may fail, and its comments are left out.",
-            )?;
-        }
-        Ok(())
-    }
 
     fn print_comment(&self, comment: &str) -> ScenarioResult {
         let comment = offset_terms_and_indexes(comment, self.story_base);
@@ -275,12 +250,6 @@ impl Interpreter<'_> {
         };
         requests::send_read(self.harness, node, instruction, request)
     }
-}
-
-/// With pre-vote, only a pre-candidate becomes a candidate.
-fn skips_pre_vote(event: &Event) -> bool {
-    let EventKind::State { from, .. } = event.fact else { return false };
-    event.role == Role::Candidate && from != Role::PreCandidate
 }
 
 /// Returns true if the instruction may make a node send messages, and does not itself deliver them.

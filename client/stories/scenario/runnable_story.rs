@@ -17,7 +17,7 @@ pub struct RunnableStory {
     pub description: String,
     /// The number of nodes.
     pub size: u64,
-    /// The pre-vote setting that the story requires, or `None` if it works with either.
+    /// The pre-vote setting that the story names or that its claims need, or `None` if it works with either.
     pub pre_vote: Option<bool>,
     /// If set, an existing cluster keeps its leader. Otherwise the leader is deposed before the story starts.
     pub keeps_leader: bool,
@@ -55,6 +55,9 @@ impl RunnableStory {
             return Err("a story must start with a command like `lab 3`".to_string());
         };
 
+        let needs_pre_vote = pre_vote.is_none() && played.failed_claims().is_empty() && fails_without_pre_vote(&lines);
+        let pre_vote = if needs_pre_vote { Some(true) } else { pre_vote };
+
         let last_played_step = played.lines.last().map_or(0, |line| line.step);
         lines.truncate(last_played_step);
 
@@ -69,6 +72,19 @@ impl RunnableStory {
             error_after_lines: played.wrong,
         })
     }
+}
+
+/// Returns true if a claim fails in the simulator once `lab` turns pre-vote off.
+fn fails_without_pre_vote(lines: &[Line]) -> bool {
+    let mut text = String::new();
+    for line in lines {
+        text += &line.words;
+        if matches!(line.says, Instruction::Lab { .. }) {
+            text += " pre-vote=off";
+        }
+        text.push('\n');
+    }
+    !play::story(&text).failed_claims().is_empty()
 }
 
 /// Returns true if node processes cannot execute the instruction.

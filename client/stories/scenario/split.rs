@@ -105,8 +105,7 @@ fn runnable_story(plan: &SplitPlan, cluster_size: u64) -> RunnableStory {
         name: "split-vote".to_string(),
         description: String::new(),
         size: cluster_size,
-        // The story does not require a particular pre-vote setting.
-        pre_vote: None,
+        pre_vote: Some(plan.pre_vote),
         // The old leader need not step down first, because the story blocks the candidates' messages to it.
         keeps_leader: true,
         lines: Story::read(&text).lines,
@@ -182,18 +181,18 @@ fn explain_error(error: ScenarioError, plan: &SplitPlan, options: &Options) -> F
         return Failure::Failed(format!("split-vote: {mismatch}"));
     }
 
-    // With *pre-vote* (on by default), a node starts an election only if a majority says that it would vote for it.
+    // With *pre-vote*, a node starts an election only if a majority says that it would vote for it.
     // The candidates cannot reach the old leader, so the followers alone must be a majority. If they are not, that is
     // the likely cause of a failed check, and advice helps the user more than the check's message.
     let running_followers = plan.candidates.len() + plan.voters.len();
-    let can_win_pre_vote = running_followers >= majority(options.cluster.size() as usize);
+    let cannot_win_pre_vote = plan.pre_vote && running_followers < majority(options.cluster.size() as usize);
 
     match error {
         ScenarioError::CannotRun(failure) => failure,
-        ScenarioError::CheckFailed(reason) if can_win_pre_vote => Failure::Failed(reason),
-        ScenarioError::CheckFailed(_) => {
+        ScenarioError::CheckFailed(_) if cannot_win_pre_vote => {
             let help = options.runner().start_hint(&plan.stopped_nodes);
             Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {help}"))
         }
+        ScenarioError::CheckFailed(reason) => Failure::Failed(reason),
     }
 }

@@ -9,29 +9,28 @@
 //! cut 2->1 3->1                  block the messages from the candidates to the leader
 //! timer 2                        fire the candidates' election timers
 //! timer 3
-//! deliver 2->3 3->2              deliver the pre-vote requests,
-//! deliver 2->3 3->2              their replies,
-//! deliver 2->3 3->2              the vote requests,
+//! deliver 2->3 3->2              deliver the vote requests,
 //! deliver 2->3 3->2              and their replies
 //! see 2: t1 VOTE voted node_2    require these log lines; `t1` is the story's first term
 //! see 3: t1 VOTE voted node_3
 //! never t1 LEADER                forbid this log line
 //! ```
+//!
+//! If the nodes run with pre-vote, its requests and replies are delivered first, in the same way.
 
 use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, majority};
 
 use crate::net::advice::specific_help;
-use crate::net::status::{PolledNode, SizeMismatch, find_leader_status, poll_all, statuses_of};
+use crate::net::status::{PolledNode, SizeMismatch, common_pre_vote, find_leader_status, poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
 const MIN_CANDIDATES: usize = 2;
 
-const PRE_VOTE_COMMENT: &str =
-    "# Next: they ask for votes. With pre-vote (the default), each first asks whether the others would vote for it.";
+const PRE_VOTE_COMMENT: &str = "# Next: the pre-vote. Each first asks whether the others would vote for it.";
 const VOTE_COMMENT: &str =
-    "# The nodes that timed out are candidates. Next: any RequestVote messages and replies that remain are delivered.";
+    "# They are candidates, and each has voted for itself. Next: their RequestVote messages arrive.";
 
 /// The role of each node in the split vote.
 pub struct SplitPlan {
@@ -41,6 +40,8 @@ pub struct SplitPlan {
     pub voters: Vec<NodeId>,
     /// The nodes that have not reported their status. They take no part.
     pub stopped_nodes: Vec<NodeId>,
+    /// Whether the nodes run with pre-vote.
+    pub pre_vote: bool,
     /// A node without an address gets no role, so it may vote, and decide the election.
     pub size_mismatch: Option<SizeMismatch>,
 }
@@ -85,7 +86,12 @@ impl SplitPlan {
         {
             return Err(Failure::Failed(format!("split-vote: {mismatch}")));
         }
-        Ok(SplitPlan { leader, candidates, voters, stopped_nodes, size_mismatch })
+
+        let reported_pre_vote =
+            common_pre_vote(statuses_of(&polled)).map_err(|error| Failure::Failed(format!("split-vote: {error}")))?;
+        // The steps for pre-vote also work on nodes without it.
+        let pre_vote = reported_pre_vote.unwrap_or(true);
+        Ok(SplitPlan { leader, candidates, voters, stopped_nodes, pre_vote, size_mismatch })
     }
 
     /// Returns the voters and the old leader.
@@ -112,8 +118,10 @@ impl SplitPlan {
             lines.push(format!("timer {}", candidate.0));
         }
 
-        lines.push(PRE_VOTE_COMMENT.to_string());
-        lines.extend(self.deliver_commands());
+        if self.pre_vote {
+            lines.push(PRE_VOTE_COMMENT.to_string());
+            lines.extend(self.deliver_commands());
+        }
         lines.push(VOTE_COMMENT.to_string());
         lines.extend(self.deliver_commands());
 

@@ -268,19 +268,21 @@ fn assert_few_faults_and_no_restart(cluster: &TestCluster) {
     assert!(count("FAULT") <= 1 + 25, "{}", cluster.recent_output());
 }
 
-/// Both cluster sizes run at the same time, so that the test waits only once.
+/// All clusters run at the same time, so that the test waits only once.
 #[test]
 fn split_vote_stops_no_node_and_logs_few_faults() {
     thread::scope(|scope| {
-        scope.spawn(|| check_log_output_of_split_vote(3));
-        check_log_output_of_split_vote(5);
+        for (size, pre_vote) in [(3, "off"), (3, "on"), (5, "off"), (5, "on")] {
+            scope.spawn(move || check_log_output_of_split_vote(size, pre_vote));
+        }
     });
 }
 
-fn check_log_output_of_split_vote(size: usize) {
-    let cluster = TestCluster::start_with(size, &SLOW_TIMERS);
+fn check_log_output_of_split_vote(size: usize, pre_vote: &str) {
+    let cluster = TestCluster::start_with(size, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", pre_vote)]);
     cluster.append("before");
-    expect_success(&cluster, &["split-vote"]);
+    let stdout = expect_success(&cluster, &["split-vote"]);
+    assert_eq!(stdout.to_lowercase().contains("pre-"), pre_vote == "on", "{stdout}");
     (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
     assert_few_faults_and_no_restart(&cluster);
 
@@ -348,8 +350,8 @@ fn split_vote_accepts_any_leader_after_the_timeout() {
 
 #[test]
 #[ignore = "long"]
-fn split_vote_needs_majority_of_followers() {
-    let mut cluster = TestCluster::start_with(4, &SLOW_TIMERS);
+fn split_vote_with_pre_vote_needs_majority_of_followers() {
+    let mut cluster = TestCluster::start_with(4, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "on")]);
     cluster.wait_for_equal_logs();
     let stopped = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.kill(stopped);

@@ -126,9 +126,19 @@ fn custom_story_runs_from_file_or_stdin() {
 /// The values of [`SLOW_TIMERS`] as flags, which tell the client how the nodes of an existing cluster are configured.
 const SLOW_TIMER_FLAGS: [&str; 4] = ["--election-timeout-ms", "1200-2000", "--heartbeat-interval-ms", "150"];
 
+fn start_with_pre_vote(setting: &str) -> TestCluster {
+    TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", setting)])
+}
+
+/// Runs `client scenario SELECTOR` on `cluster`, with `input` as its standard input.
+fn run_on(cluster: &TestCluster, selector: &str, input: &str) -> Output {
+    let arguments = ["--cluster", &cluster.peer_list(), "scenario", selector];
+    run_client(&[&arguments[..], &SLOW_TIMER_FLAGS].concat(), input.as_bytes())
+}
+
 #[test]
-fn scenarios_run_on_live_cluster() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+fn scenarios_run_on_live_cluster_with_pre_vote() {
+    let cluster = start_with_pre_vote("on");
     cluster.wait_for_leader();
     cluster.append("before");
     let addresses: Vec<String> = (1..=cluster.size()).map(|node| cluster.address(node).to_string()).collect();
@@ -144,6 +154,7 @@ fn scenarios_run_on_live_cluster() {
     let printed = combined_output(&output);
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", cluster.recent_output());
     assert!(printed.contains("\n2 of 2 scenarios passed\n"), "{printed}");
+    assert!(printed.contains("Both say yes."), "the pre-vote is not narrated:\n{printed}");
     // The command must stay on one line, however long the client's path is.
     assert!(shorten_client_path(&printed).contains("$ client heal\n"), "{printed}");
     cluster.flush_log_lines();
@@ -168,52 +179,73 @@ fn scenarios_run_on_live_cluster() {
     cluster.assert_no_violations();
 }
 
-/// A story must start without a leader. `PRE_VOTE=off` also stops the leader from stepping down by itself, so the
-/// client has to restart it.
+/// A story must start without a leader. Without check-quorum, the leader does not step down, so the client restarts it.
 #[test]
-fn scenario_restarts_leader_that_cannot_step_down() {
-    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+fn scenario_on_nodes_without_pre_vote_narrates_none() {
+    let cluster = start_with_pre_vote("off");
     let leader = cluster.wait_for_leader();
-    let arguments = ["--cluster", &cluster.peer_list(), "scenario", "-", "--pre-vote", "off"];
-    let output =
-        run_client(&[&arguments[..], &SLOW_TIMER_FLAGS].concat(), b"lab 3\ntimer 1\ndeliver\nsee 1: LEADER STATE\n");
-    assert!(
-        output.status.success() && combined_output(&output).contains("does not step down"),
-        "{}",
-        combined_output(&output)
-    );
-    assert!(!combined_output(&output).contains("Another client"), "{}", combined_output(&output));
+
+    let output = run_on(&cluster, "typical-run", "");
+    let text = combined_output(&output);
+    assert!(output.status.success(), "{text}");
+    assert!(text.contains("so it is restarted") && !text.contains("Waiting to see"), "{text}");
+    assert!(text.contains("It is a candidate in term"), "{text}");
+
+    let (_settings, narration) = text.split_once("pre-vote off.").expect(&text);
+    assert!(!narration.replace("pre-vote off", "").to_lowercase().contains("pre-"), "{text}");
     cluster.flush_log_lines();
     assert_eq!(cluster.log_lines_with(leader, " START ").len(), 2);
 }
 
-/// The client gets no `--pre-vote off` here, as in README's command.
 #[test]
-fn scenario_tells_the_truth_about_nodes_without_pre_vote() {
-    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
-    cluster.wait_for_leader();
+fn story_that_needs_the_other_setting_says_so_and_changes_nothing() {
+    for (setting, story, expected) in [
+        ("off", "lab 3 pre-vote=on\ntimer 1", "- needs pre-vote on, but your nodes have it off; "),
+        ("off", "lab 3\n# Zunächst:\ntimer 1\nsee 1: PRE-CAND", "- needs pre-vote on, but your nodes have it off; "),
+        ("on", "lab 3 pre-vote=off\ntimer 1", "- needs pre-vote off, but your nodes have it on; "),
+    ] {
+        let cluster = TestCluster::start_with_fixed_leader(3, &[("PRE_VOTE", setting)]);
+        let output = run_on(&cluster, "-", story);
 
-    let story = "lab 3 pre-vote=on\ntimer 1\n# node_1 fragt zunächst.\ndeliver\nsee 1: LEADER STATE\n";
-    let arguments = ["--cluster", &cluster.peer_list(), "scenario", "-"];
-    let output = run_client(&[&arguments[..], &SLOW_TIMER_FLAGS].concat(), story.as_bytes());
-
-    let text = combined_output(&output);
-    assert!(output.status.success(), "{text}");
-    assert!(text.contains("That is normal with PRE_VOTE=off") && !text.contains("Another client"), "{text}");
-    assert!(text.contains("This story needs pre-vote") && !text.contains("zunächst"), "{text}");
+        let text = combined_output(&output);
+        assert_eq!(output.status.code(), Some(2), "{text}");
+        assert!(text.contains(expected) && output.stdout.is_empty(), "{text}");
+        assert!(cluster.leader().is_some());
+    }
 }
 
 #[test]
-fn story_that_needs_pre_vote_is_narrated_on_nodes_that_have_it() {
-    let story = "lab 3 pre-vote=on\ntimer 1\ndeliver\n# node_1 führt.\nsee 1: LEADER STATE\n";
-    let text = combined_output(&run_client(&["scenario", "-"], story.as_bytes()));
-    assert!(text.contains("node_1 führt.") && !text.contains("needs pre-vote"), "{text}");
+fn nodes_with_different_settings_are_named() {
+    let mut cluster = TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "500000-600000")]);
+    for (node, setting) in [(1, "off"), (2, "on"), (3, "off")] {
+        let mut command = cluster.node_command(node);
+        command.env("PRE_VOTE", setting);
+        cluster.start_node_with(node, command);
+    }
+
+    // A node without pre-vote still answers one.
+    cluster.start_election(2);
+    assert_eq!(cluster.wait_for_leader(), 2);
+
+    let split_vote = run_client(&["--cluster", &cluster.peer_list(), "split-vote"], b"");
+    for output in [run_on(&cluster, "typical-run", ""), split_vote] {
+        let text = combined_output(&output);
+        assert!(!output.status.success(), "{text}");
+        assert!(text.contains("pre-vote is on for node_2, but off for node_1 and node_3"), "{text}");
+    }
+}
+
+#[test]
+fn plain_lab_has_pre_vote_on_a_temporary_cluster() {
+    // The claim holds with either setting.
+    let text = combined_output(&run_client(&["scenario", "-"], b"lab 3\ntimer 1\nsee 1: STATE\n"));
+    assert!(text.contains("follower -> pre-candidate") && text.ends_with("PASS -\n"), "{text}");
 }
 
 /// Each linearizable read makes the leader send heartbeats, even while its timers are paused. So it never steps down.
 #[test]
 fn scenario_runs_while_another_client_reads() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = start_with_pre_vote("on");
     cluster.append("grüße");
     let mut follow = client_harness::client_command(&[&cluster.peer_list()], &["log", "--follow"]);
     let mut reader = KillOnDrop(follow.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap());
@@ -329,12 +361,6 @@ fn invalid_scenario_is_rejected() {
         (&["scenario", "-"], "# nothing", "a story must start with a command like `lab 3`"),
         (&["--cluster", "a:1,b:2", "scenario", "2"], "", "split-vote needs 3 nodes, but the cluster has 2"),
         (&["--cluster", "a:1,b:2", "scenario", "split-vote"], "", "split-vote needs 3 nodes, but the cluster has 2"),
-        (&["--cluster", "a:1,b:2,c:3", "scenario", "one-of-three"], "", "one-of-three needs nodes without pre-vote"),
-        (
-            &["scenario", "split-vote", "--pre-vote", "off"],
-            "",
-            "--pre-vote: expected on, or off together with --live or --cluster",
-        ),
         (&["scenario", "split-vote", "--election-timeout-ms", "300-600"], "", "must be used together"),
     ] {
         let output = run_client(arguments, input.as_bytes());

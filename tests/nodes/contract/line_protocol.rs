@@ -40,7 +40,7 @@ fn send_and_close(cluster: &TestCluster, node: usize, bytes: &[u8]) -> Vec<Strin
 const STATUS_PATTERN: &str = "status node=node_# role=* term=# leader=node_# last=#@# commit=# applied=# \
     leader-commit=# snapshot=#@# log-len=# log-bytes=# snapshot-bytes=# keys=# peers=node_#:up,node_#:up progress=* \
     heard=#.# size=3 uptime=#.# syncs=# sent=# untrusted=* entries=# entries-per-second=# sent-bytes=# queue=# \
-    syncing=#.# election-timeout-ms=#-# busy=no cluster=*";
+    syncing=#.# election-timeout-ms=#-# busy=no cluster=* pre-vote=*";
 
 const LOG_TOPICS: &str =
     "START STATE TERM VOTE HEARTBEAT APPEND REPLICATED COMMIT TRUNCATE PEER SNAPSHOT FAULT CLIENT DISK ERROR";
