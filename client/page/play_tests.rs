@@ -87,7 +87,7 @@ fn built_in_stories_have_expected_verdict() {
         assert_eq!(run.wrong, None, "{name}");
         let title_line = text.lines().next().unwrap_or_default();
         let has_title = title_line.starts_with("# ") && title_line.contains(": ");
-        assert!(*name == "start" || has_title, "{name} must begin with `# Title: description`");
+        assert!(["start", "three-nodes"].contains(name) || has_title, "{name} must begin with `# Title: description`");
 
         let expected = BUGGY_STORIES
             .iter()

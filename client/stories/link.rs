@@ -12,7 +12,7 @@
 //! that contains any other character. `..` stands for a line break, `.` for a space, and `-to-` for `->`. Any byte can
 //! be *escaped* as `_` and two hex digits: `_22` is the byte 0x22.
 
-use super::NamedStory;
+use super::{HOME_STORY, NamedStory};
 
 /// The prefix of a fragment that contains an encoded story.
 pub const STORY_PREFIX: &str = "story.";
@@ -23,11 +23,11 @@ const TRAILING_PUNCTUATION: [char; 13] = [' ', '.', ',', ';', ':', '!', '?', ')'
 
 // ---- encoding ----------------------------------------------------------------------------------
 
-/// Returns the URL fragment for a story, without the `#`. An empty story maps to the built-in story `start`.
+/// Returns the URL fragment for a story, without the `#`. An empty story maps to [`HOME_STORY`].
 pub fn encode_fragment(story: &str) -> String {
     let lines = encode_lines(story);
     if lines.is_empty() {
-        return "start".to_string();
+        return HOME_STORY.to_string();
     }
     format!("{STORY_PREFIX}{}", lines.join(".."))
 }

@@ -3,6 +3,8 @@
 (() => {
   const { Page } = /** @type {any} */ (window);
   const PAUSE = 500;
+  // The story with a new cluster and the menu: `HOME_STORY` in client/stories/mod.rs.
+  const HOME = 'three-nodes';
   let wanted = null;
   let timer = 0;
 
@@ -50,6 +52,6 @@
   // The reader has used the browser's Back or Forward button.
   addEventListener('popstate', () => { wanted = null; });
 
-  const address = { hash, isStory, stay, go };
+  const address = { HOME, hash, isStory, stay, go };
   Object.assign(Page, { address });
 })();

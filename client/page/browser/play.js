@@ -4,7 +4,7 @@
   const { Page } = /** @type {any} */ (window);
   const { SILENT, address, levels, neighboursOf, request } = Page;
 
-  const addressOf = (codes) => (codes.length ? `#story.${codes.join('..')}` : '#start');
+  const addressOf = (codes) => (codes.length ? `#story.${codes.join('..')}` : `#${address.HOME}`);
   const linesOf = (text) => text.split('\n').map((line) => line.trim()).filter(Boolean);
 
   // How many milliseconds this command lets pass.
@@ -64,9 +64,9 @@
           Object.assign(this, { path, levels, commands, file });
           if (file) setInterval(() => { if (!document.hidden) this.look(); }, PAUSE);
         }
-        const run = await ask({ link: address.isStory() && !this.choosesLevel ? location.hash.slice(1) : 'start' });
+        const run = await ask({ link: address.isStory() && !this.choosesLevel ? location.hash.slice(1) : address.HOME });
         if (run.lines?.length) return this.take(run, place);
-        return this.take({ ...await ask({ link: 'start' }), wrong: run.wrong }, null);
+        return this.take({ ...await ask({ link: address.HOME }), wrong: run.wrong }, null);
       };
       return this.next(() => load().catch((error) => {
         if (error.message !== SILENT) throw error;

@@ -106,7 +106,7 @@
       if (!this.running || this.page.view.pos !== null) this.page.now();
       this.run = run;
       const { ready, path, levels, story, choosesLevel } = this.play;
-      const showsMenu = story.join() === 'lab 3';
+      const showsMenu = ['lab 3', 'lab 3 pre-vote=off'].includes(story.join());
       document.body.classList.toggle('menu', showsMenu);
       const hasTexts = story.filter((line) => /^[#?]/.test(line)).length > 1;
       document.body.classList.toggle('watched', choosesLevel || (Boolean(this.play.title) && hasTexts && !run.goal));

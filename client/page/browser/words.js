@@ -1,7 +1,7 @@
 // The words of a story: what it tells and asks the reader, and the buttons that lead on.
 (() => {
   const { Page } = /** @type {any} */ (window);
-  const { button, levels, make, meaning, say } = Page;
+  const { address, button, levels, make, meaning, say } = Page;
   const SHOW_VERDICT = 'Show the safety check';
   const STUDENT_HINT = 'Click Run, or the clock beside a node to let it run until it calls another node. Click a message to deliver it.';
   const HINT = 'Click Run to let time pass, or the clock beside a node to make it time out. Click a message to deliver it.';
@@ -144,7 +144,7 @@
 
     home() {
       const link = make('a', '', this.goal ? 'all puzzles' : 'all stories');
-      link.href = this.goal ? '#levels' : '#start';
+      link.href = this.goal ? '#levels' : `#${address.HOME}`;
       return link;
     }
 

@@ -24,7 +24,7 @@ const IN_FLIGHT_AND_LOST_ARROWS: &str =
 /// Starts `client play`, and opens its page with the URL fragment `fragment`.
 pub fn open_story(browser: &Browser, fragment: &str) -> KillOnDrop {
     let (client, url) = serve_page(&["play", "--http-base", &free_port().to_string()]);
-    browser.open(&url.replace("#start", fragment));
+    browser.open(&url.replace("#three-nodes", fragment));
     browser.wait_until("document.querySelector('#ring .node')");
     client
 }
@@ -70,7 +70,7 @@ fn wait_for_pause_with_text(browser: &Browser, text: &str) {
 #[ignore = "needs chromedriver"]
 fn clicks_deliver_messages_and_back_button_undoes_them() {
     let browser = Browser::start();
-    let _client = open_story(&browser, "#start");
+    let _client = open_story(&browser, "#three-nodes");
     assert!(browser.eval(STORY_TEXT).contains("Click Run to let time pass"));
     assert_eq!(
         browser.eval("document.querySelector('#other').hidden"),
@@ -82,11 +82,12 @@ fn clicks_deliver_messages_and_back_button_undoes_them() {
     }
     click(&browser, "Time out node_1");
     browser.wait_until(&message_symbols_are("??"));
+    assert_eq!(browser.eval("Page.run.tape.lines.findLast(line => line.node === 1).role"), "CANDIDATE");
     assert_eq!(browser.eval("document.querySelector('#menu').checkVisibility()"), "false");
     assert_eq!(browser.eval(IN_FLIGHT_AND_LOST_ARROWS), "0,0");
     click(&browser, "node_1 to node_2");
     browser.wait_until(&message_symbols_are("?✓"));
-    assert_eq!(browser.eval("location.hash"), "#story.lab.3..timer.1..deliver.1-to-2");
+    assert_eq!(browser.eval("location.hash"), "#story.lab.3.pre-vote_3Doff..timer.1..deliver.1-to-2");
     click(&browser, "Deliver all");
     browser.wait_until("Page.fold.leader(Page.run.state())?.id === 1");
     click(&browser, "Append");
@@ -98,7 +99,7 @@ fn clicks_deliver_messages_and_back_button_undoes_them() {
     click(&browser, "Save");
     click(&browser, "Copy a link to this moment");
     browser.wait_until(
-        "document.querySelector('#pane-keep .outcome').textContent.endsWith('#story.lab.3..timer.1..deliver.1-to-2..deliver')",
+        "document.querySelector('#pane-keep .outcome').textContent.endsWith('_3Doff..timer.1..deliver.1-to-2..deliver')",
     );
     browser.run_script("history.go(-3)");
     browser.wait_until(&message_symbols_are("??"));
