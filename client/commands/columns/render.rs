@@ -94,6 +94,11 @@ impl<'a> Renderer<'a> {
     fn push_legend(&mut self) {
         self.push_spaces(TIME_WIDTH);
         for role in Role::ALL {
+            // This role exists only with pre-vote.
+            if role == Role::PreCandidate && !self.table.has_role(role) {
+                continue;
+            }
+
             let legend_entry = format!("{} {} {role}", lifeline(role), role.letter());
             self.push_styled(paint::of_role(role), &legend_entry);
             self.push_spaces(3);
