@@ -1,6 +1,6 @@
 # Runs three or five nodes, a demo client, a container for your commands, and a web server. See README.md for usage.
 #
-# The settings below can be set in the file .env, or for one run. In bash and zsh: PRE_VOTE=off docker compose up
+# The settings below can be set in the file .env, or for one run. In bash and zsh: PRE_VOTE=on docker compose up
 
 x-node: &node
   image: raft-lab
@@ -28,7 +28,7 @@ x-settings: &settings
   CLUSTER_SIZE: ${CLUSTER_SIZE:-3}
   ELECTION_TIMEOUT_MS: ${ELECTION_TIMEOUT_MS:-6000-10000}
   HEARTBEAT_INTERVAL_MS: ${HEARTBEAT_INTERVAL_MS:-2000}
-  PRE_VOTE: ${PRE_VOTE:-on}
+  PRE_VOTE: ${PRE_VOTE:-off}
   SNAPSHOT_LOG_BYTES: ${SNAPSHOT_LOG_BYTES:-4194304}
   # Let students inject faults with client fault, partition and split-vote.
   FAULTS: ${FAULTS:-on}

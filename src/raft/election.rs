@@ -124,7 +124,7 @@ impl Raft {
     ///
     /// This is also the last rule for candidates: "If election timeout elapses: start new election."
     pub(super) fn on_election_timeout(&mut self) {
-        // Extension (`pre_vote.rs`): a leader uses the timer to check that it still reaches a majority.
+        // Extension (`pre_vote.rs`): a leader may use the timer to check that it still reaches a majority.
         if self.role() == Role::Leader {
             self.check_quorum();
             return;
@@ -141,8 +141,8 @@ impl Raft {
 
         let why = self.timeout_reason();
         if self.config.pre_vote {
-            // Extension (`pre_vote.rs`), on by default: first asks the peers whether they would vote for this node, and
-            // calls `start_election` only if a majority would.
+            // Extension (`pre_vote.rs`), off by default: first asks the peers whether they would vote for this node,
+            // and calls `start_election` only if a majority would.
             self.start_pre_vote(why);
         } else {
             self.start_election(why);

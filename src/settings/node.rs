@@ -68,7 +68,7 @@ pub struct Settings {
     /// The minimum and maximum election timeout. Each timeout is drawn uniformly from this range (§5.2).
     pub election_timeout: (Duration, Duration),
     pub heartbeat_interval: Duration,
-    /// Enables pre-vote (thesis §9.6). If false, the node uses the paper's basic protocol.
+    /// Enables pre-vote and check-quorum (thesis §9.6, §6.2). If false, the node uses the paper's basic protocol.
     pub pre_vote: bool,
     /// The replicated log is compacted when its size on disk exceeds both this many bytes and twice the size of the
     /// last snapshot (§7).

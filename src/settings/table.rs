@@ -73,8 +73,9 @@ pub(super) const SETTINGS: [Setting; 14] = [
         flag: "--pre-vote",
         variable: "PRE_VOTE",
         placeholder: "on|off",
-        default: "on",
-        help: "Before starting an election, ask whether the node could win it",
+        default: "off",
+        help: "Before starting an election, ask whether the node could win it. Also turns\n      \
+               on check-quorum: a leader without a majority steps down",
     },
     Setting {
         flag: "--snapshot-log-bytes",

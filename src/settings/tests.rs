@@ -21,8 +21,8 @@ fn defaults_match_the_lab() {
     assert_eq!(settings.cluster, Cluster::of_size(3).unwrap());
     assert_eq!(settings.listen, "0.0.0.0:1234");
     assert_eq!(settings.data_dir, PathBuf::from("data/node_2"));
-    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s");
-    assert!(settings.pre_vote && !settings.faults && !settings.stop_with_stdin);
+    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off");
+    assert!(!settings.pre_vote && !settings.faults && !settings.stop_with_stdin);
     assert_eq!((settings.color, settings.snapshot_log_bytes), (Color::Auto, 4 * 1024 * 1024));
 }
 
@@ -37,9 +37,9 @@ fn node_can_be_given_by_name() {
 
 #[test]
 fn flags_override_variables_and_empty_variables_are_unset() {
-    let environment = [("NODE_ID", "1"), ("CLUSTER_SIZE", "5"), ("PRE_VOTE", "off"), ("PEERS", ""), ("COLOR", "never")];
+    let environment = [("NODE_ID", "1"), ("CLUSTER_SIZE", "5"), ("PRE_VOTE", "on"), ("PEERS", ""), ("COLOR", "never")];
     let settings = parse_settings(&["--id=4", "--color", "always", "--faults=on", "--stop-with-stdin"], &environment);
-    assert_eq!((settings.id, settings.cluster.size(), settings.pre_vote), (NodeId(4), 5, false));
+    assert_eq!((settings.id, settings.cluster.size(), settings.pre_vote), (NodeId(4), 5, true));
     assert_eq!(settings.color, Color::Always);
     let compose_env = [("COLOR", "always"), ("NO_COLOR", "")];
     assert_eq!(parse_settings(&["1"], &compose_env).color, Color::Always);
@@ -48,7 +48,7 @@ fn flags_override_variables_and_empty_variables_are_unset() {
     assert_eq!(parse_settings(&["1", "--color=always"], &no_color_env).color, Color::Always);
     assert_eq!(parse_settings(&["1", "--color=auto"], &no_color_env).color, Color::Never);
     assert!(settings.stop_with_stdin && settings.faults);
-    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off, faults on");
+    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s, faults on");
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn peers_set_the_addresses_and_the_listen_port() {
     let settings = parse_settings(&["1", "--peers", "1=127.0.0.1:7001,2=127.0.0.1:7002"], &[]);
     assert_eq!((settings.cluster.size(), settings.listen.as_str()), (2, "127.0.0.1:7001"));
     let settings = parse_settings(&["1", "--election-timeout-ms=150-300", "--heartbeat-interval-ms=50"], &[]);
-    assert_eq!(settings.summary().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms");
+    assert_eq!(settings.summary().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms, pre-vote off");
     assert_eq!(
         parse_settings(&["1", "--snapshot-log-bytes=256"], &[("SNAPSHOT_LOG_BYTES", "1")]).snapshot_log_bytes,
         256

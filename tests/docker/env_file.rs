@@ -1,4 +1,4 @@
-//! Checks that a line of `.env` turns pre-vote off for a user's cluster, but not for the cluster of these tests.
+//! Checks that a line of `.env` turns pre-vote on for a user's cluster, but not for the cluster of these tests.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn pre_vote(config: &str) -> Option<&str> {
 
 #[test]
 #[ignore = "needs Docker"]
-fn line_in_env_file_turns_pre_vote_off_except_in_tests() {
+fn line_in_env_file_turns_pre_vote_on_except_in_tests() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("Zoë's env file");
     fs::create_dir_all(&dir).unwrap();
     fs::write(dir.join("docker-compose.yml"), manual::read("docker-compose.yml")).unwrap();
@@ -22,11 +22,11 @@ fn line_in_env_file_turns_pre_vote_off_except_in_tests() {
     let dir = dir.to_str().unwrap();
 
     let user_output = run_in_shell(&format!("{} config", compose_program()), dir);
-    assert_eq!(pre_vote(&String::from_utf8_lossy(&user_output.stdout)), Some("off"), "{user_output:?}");
+    assert_eq!(pre_vote(&String::from_utf8_lossy(&user_output.stdout)), Some("on"), "{user_output:?}");
 
     // Compose looks for `.env` in the project directory.
     let test_config = run_ok(&mut compose(&["--project-directory", dir, "config"]));
-    assert_eq!(pre_vote(&test_config), Some("on"));
+    assert_eq!(pre_vote(&test_config), Some("off"));
     let manual_config = run_manual_command("docker compose --project-directory . config", dir);
-    assert_eq!(pre_vote(&manual_config), Some("on"));
+    assert_eq!(pre_vote(&manual_config), Some("off"));
 }

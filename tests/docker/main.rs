@@ -97,6 +97,7 @@ fn required_scenarios_pass_with_default_timers() {
         "the `lab` container must relay log lines with Compose 2, but not with Compose 1"
     );
     readme::check_and_save(&["typical run", "dead leader", "dead follower"]);
+    assert_eq!(count_lines(&["PRE-CAND"]), 0, "the default roles are follower, candidate and leader");
     // Stop all nodes, and kill the relay process in the `lab` container. The container must still accept commands.
     docker(&[&["container", "stop"], &THREE_NODES[..]].concat());
     let kill_client_script =
@@ -124,7 +125,7 @@ fn three_node_cluster_works() {
             log_and_output_survive_compose_down,
             data::restore_returns_to_the_backup,
             readme_scenarios_pass,
-            readme::walk_through_works_without_pre_vote,
+            readme::walk_through_works_with_pre_vote,
         ],
     );
 }

@@ -52,7 +52,7 @@ fn run_readme_command(part: &str) -> String {
 
 /// Returns the first command in a code block of `page` that contains `part`.
 fn page_command(page: &str, part: &str) -> String {
-    let is_command = |line: &&str| line.starts_with("docker ") || line.starts_with("PRE_VOTE=");
+    let is_command = |line: &&str| ["docker ", "cargo ", "PRE_VOTE="].iter().any(|start| line.starts_with(start));
     manual::read(page).lines().filter(is_command).find(|line| line.contains(part)).expect(part).to_owned()
 }
 
@@ -112,7 +112,7 @@ fn introduction_links_to_the_guide() {
 #[ignore = "needs Docker"]
 fn commands_without_docker_append_a_string() {
     let [cluster, append] = ["-- cluster", "-- append"]
-        .map(|part| command(part).strip_prefix("cargo run --bin client -- ").expect("the command runs the client"));
+        .map(|part| page_command("client/docs/cluster.md", part).replace("cargo run --bin client -- ", ""));
     assert!(cluster.contains("--http-base 12341"), "the guide's links need this port");
     build_image();
 
@@ -125,9 +125,9 @@ fn commands_without_docker_append_a_string() {
     assert!(output.starts_with("ok ") && output.ends_with(" \"hello\"\n"), "{output}");
 }
 
-/// Follows the README's walk-through on a cluster without pre-vote and marks, and then removes the containers.
-pub fn walk_through_works_without_pre_vote(cluster: &ComposeCluster) {
-    let mut compose_up = compose(&page_command("client/docs/cluster.md", "PRE_VOTE=off "));
+/// Follows the README's walk-through on a cluster with pre-vote but without marks, and then removes the containers.
+pub fn walk_through_works_with_pre_vote(cluster: &ComposeCluster) {
+    let mut compose_up = compose(&page_command("client/docs/cluster.md", "PRE_VOTE=on "));
     compose_up.env("MARKS", "off").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
     run_ok(compose_up.arg("-d"));
     assert!(run_readme_command("client append").starts_with("ok "));
@@ -154,11 +154,11 @@ pub fn walk_through_works_without_pre_vote(cluster: &ComposeCluster) {
     }
     // `MARKS=off` removes the `#` line number and checksum, but only from the screen.
     let screen = run_ok(&mut compose_with_default_timers(3, &["logs", "node_1", "lab"]));
-    assert!(!screen.contains('#') && !screen.contains("PRE-CAND"), "{screen}");
+    assert!(!screen.contains('#') && screen.contains(" START "), "{screen}");
 
     run_ok(&mut compose(command("down")));
     let output = save_run();
-    assert!(output.contains("pre-vote off") && !output.contains("PRE-CAND"), "{output}");
+    assert!(!output.contains("pre-vote off") && output.contains("PRE-CAND"), "{output}");
     assert!(output.lines().all(|line| line.contains(" #")), "{output}");
     assert!(run_readme_command("--run 1").contains("\nrun 1: "));
 }

@@ -50,7 +50,7 @@ fn env_file_changes_no_default_and_offers_only_pre_vote() {
     let text = String::from_utf8_lossy(&output.stdout);
 
     let settings = Vec::from_iter(text.lines().filter(|line| line.contains('=')));
-    assert_eq!(settings, ["#PRE_VOTE=off", "COMPOSE_MENU=false"], "{output:?}");
+    assert_eq!(settings, ["#PRE_VOTE=on", "COMPOSE_MENU=false"], "{output:?}");
 }
 
 #[test]

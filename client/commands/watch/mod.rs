@@ -39,7 +39,7 @@ node more than 2 s after its peers. Lost and restored connections to the nodes
 are reported on standard error.
 
 On a terminal, the output starts at the last election and uses a short format:
-  - F, P, C and L mean follower, pre-candidate, candidate and leader.
+  - F, C and L mean follower, candidate and leader, and P pre-candidate.
   - Heartbeats are counted in a single row.
   - An event that two nodes log, such as a vote, is shown once.
 

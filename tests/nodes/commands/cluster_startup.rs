@@ -39,7 +39,7 @@ fn each_ignored_variable_gets_one_warning_with_its_option() {
         ("DATA_DIR", "Zoë's data", "--data-dir"),
         ("ELECTION_TIMEOUT_MS", "300-600", "--election-timeout-ms"),
         ("HEARTBEAT_INTERVAL_MS", "100", "--heartbeat-interval-ms"),
-        ("PRE_VOTE", "off", "--pre-vote"),
+        ("PRE_VOTE", "on", "--pre-vote"),
         ("SNAPSHOT_LOG_BYTES", "1000", "--snapshot-log-bytes"),
         ("MARKS", "off", "--marks"),
         ("FAULTS", "off", "--faults"),

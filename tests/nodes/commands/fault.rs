@@ -3,7 +3,9 @@
 use std::process::{Output, Stdio};
 use std::thread;
 
-use crate::common::{SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, shorten_client_path};
+use crate::common::{
+    SLOW_TIMERS, SLOW_TIMERS_WITH_PRE_VOTE, TempDir, TestCluster, binary_path, clean_command, shorten_client_path,
+};
 use raft_lab::event::EventKind;
 use raft_lab::types::Role;
 
@@ -61,7 +63,7 @@ fn faults_are_described_logged_and_shown_in_status() {
         let lines: Vec<_> = stdout.lines().collect();
         assert!(lines[0].starts_with(&format!("node_1: {fault_text}: ")) && lines[0].contains(description), "{stdout}");
         // The client does not know whether the nodes use pre-vote.
-        assert!(!stdout.replace("pre-candidate or candidate", "").contains("pre-candidate"), "{stdout}");
+        assert!(!stdout.contains("pre-candidate"), "{stdout}");
         assert!(lines.len() == 2 && lines[1].starts_with(&format!("  the node logs \"FAULT {fault_text}")), "{stdout}");
         cluster.wait_until(fault_text, || {
             cluster.log_lines(1).iter().find(|line| line.contains(&format!(" FAULT      {fault_text}: "))).cloned()
@@ -167,7 +169,7 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
 
 #[test]
 fn partition_isolates_minority_until_healed() {
-    let mut cluster = TestCluster::start_with(5, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(5, &SLOW_TIMERS_WITH_PRE_VOTE);
     cluster.append("together");
     cluster.wait_for_equal_logs();
     let old_leader = cluster.wait_for_leader();
@@ -299,7 +301,7 @@ fn check_log_output_of_split_vote(size: usize, pre_vote: &str) {
 
 /// Starts a cluster that node_1 leads. Its election timeout is much shorter than that of its followers.
 fn cluster_with_impatient_leader(follower_timeout_ms: &str, settings: &[(&str, &str)]) -> TestCluster {
-    let mut cluster = TestCluster::new_stopped(3, &[&[("PRE_VOTE", "off")], settings].concat());
+    let mut cluster = TestCluster::new_stopped(3, settings);
     for node in 1..=3 {
         let mut command = cluster.node_command(node);
         command.env("ELECTION_TIMEOUT_MS", if node == 1 { "400-800" } else { follower_timeout_ms });
@@ -351,7 +353,7 @@ fn split_vote_accepts_any_leader_after_the_timeout() {
 #[test]
 #[ignore = "long"]
 fn split_vote_with_pre_vote_needs_majority_of_followers() {
-    let mut cluster = TestCluster::start_with(4, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "on")]);
+    let mut cluster = TestCluster::start_with(4, &SLOW_TIMERS_WITH_PRE_VOTE);
     cluster.wait_for_equal_logs();
     let stopped = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.kill(stopped);
@@ -365,10 +367,9 @@ fn exercise_makes_terms_grow() {
     let page = crate::common::manual::read("client/docs/faults.md");
     let (_, rest) = page.split_once("### See terms grow\n").unwrap();
     let section = rest.split("\n#").next().unwrap();
-    let setting = section.lines().find_map(|line| line.strip_suffix(" docker compose up")).expect("a setting");
     let commands = Vec::from_iter(section.lines().filter_map(|line| line.strip_prefix("docker exec lab ")));
     let [cut_off, heal] = commands[..] else { panic!("{commands:?}") };
-    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], setting.split_once('=').unwrap()]);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let term_of = |node| cluster.status(node).map(|status| status.term);
     let old_term = term_of(leader).unwrap();

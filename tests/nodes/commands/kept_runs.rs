@@ -188,7 +188,7 @@ fn second_node_on_the_same_port_begins_no_run() {
     let cluster = start_nodes(&dir, 1, &[]);
     wait_for_kept_text(&dir, " COMMIT ");
 
-    let mut second_node = cluster.node_command(1).env("PRE_VOTE", "off").spawn().unwrap();
+    let mut second_node = cluster.node_command(1).env("PRE_VOTE", "on").spawn().unwrap();
     let _open_stdin = second_node.stdin.take();
     assert_failure(&second_node.wait_with_output().unwrap(), 1, &["cannot listen on "]);
     assert_verdict(&dir, &[], "run 1: PASS");

@@ -101,7 +101,7 @@ fn watch_starts_at_last_election_and_shows_discarded_entry() {
     let elected_row = watch.wait_for_row(0, &["STATE candidate -> leader"]);
     watch.wait_for_row(0, &[" F t", " TERM node_", "; my own timer had "]);
     let rows = watch.rows();
-    assert!(rows[0].contains(" STATE follower -> pre-candidate") && !rows[elected_row].contains(" t1 "), "{rows:#?}");
+    assert!(rows[0].contains(" STATE follower -> candidate") && !rows[elected_row].contains(" t1 "), "{rows:#?}");
     cluster.kill(old_leader);
     cluster.start_node(old_leader);
     watch.wait_for_row(elected_row, &[&format!("node_{old_leader} F t"), " TRUNCATE ", " \"never committed\": leader"]);

@@ -67,6 +67,8 @@ pub const FAST_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "400-800"), 
 /// Timers for tests that need real timeouts, and count events or expect specific terms. A node can stall for almost a
 /// second without causing an election. A test that needs no timeout uses [`TestCluster::start_with_fixed_leader`].
 pub const SLOW_TIMERS: [(&str, &str); 2] = [("ELECTION_TIMEOUT_MS", "1200-2000"), ("HEARTBEAT_INTERVAL_MS", "150")];
+/// [`SLOW_TIMERS`], with pre-vote and check-quorum. Like a user's cluster, a test cluster has neither by default.
+pub const SLOW_TIMERS_WITH_PRE_VOTE: [(&str, &str); 3] = [SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "on")];
 /// Timers for tests that must not see an unplanned election. The election timeout is several seconds.
 pub const VERY_SLOW_TIMERS: [(&str, &str); 2] =
     [("ELECTION_TIMEOUT_MS", "4000-6000"), ("HEARTBEAT_INTERVAL_MS", "300")];

@@ -26,7 +26,7 @@ fn compose_file_keeps_services_volumes_and_variables() {
         "${CLUSTER_SIZE:-3}",
         "${ELECTION_TIMEOUT_MS:-6000-10000}",
         "${HEARTBEAT_INTERVAL_MS:-2000}",
-        "${PRE_VOTE:-on}",
+        "${PRE_VOTE:-off}",
         "${SNAPSHOT_LOG_BYTES:-4194304}",
         "${FAULTS:-on}",
         "${COLOR:-always}",

@@ -8,7 +8,7 @@ use std::net::Shutdown;
 use raft_lab::wire::lines::LineError;
 
 use super::{assert_pattern, matches_pattern};
-use crate::common::{Connection, SLOW_TIMERS, TestCluster};
+use crate::common::{Connection, SLOW_TIMERS, SLOW_TIMERS_WITH_PRE_VOTE, TestCluster};
 
 /// Sends a request, and asserts that the reply lines match `patterns` in order. Returns the lines.
 #[track_caller]
@@ -166,7 +166,7 @@ fn request_without_its_newline_is_rejected() {
 
 #[test]
 fn errors_keep_their_codes() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS_WITH_PRE_VOTE);
     let leader = cluster.wait_for_leader();
     let follower = leader % 3 + 1;
     let connection = &mut cluster.connect_or_fail(leader);

@@ -65,7 +65,7 @@ const SETTINGS: [(&str, &str, &str); 9] = [
     ("--cluster-size", "CLUSTER_SIZE", "1"),
     ("--election-timeout-ms", "ELECTION_TIMEOUT_MS", "400-800"),
     ("--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "100"),
-    ("--pre-vote", "PRE_VOTE", "off"),
+    ("--pre-vote", "PRE_VOTE", "on"),
     ("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "256"),
     ("--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "1073741824"),
     ("--faults", "FAULTS", "on"),

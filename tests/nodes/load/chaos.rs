@@ -52,8 +52,8 @@ fn writes_survive_a_few_random_kills_exactly_once() {
 #[test]
 #[ignore = "long"]
 fn writes_survive_random_kills_exactly_once() {
-    // The nodes take a snapshot after about ten entries.
-    let mut cluster = TestCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000")]);
+    // The nodes take a snapshot after about ten entries. The short test above has pre-vote off.
+    let mut cluster = TestCluster::start_with(3, &[("SNAPSHOT_LOG_BYTES", "1000"), ("PRE_VOTE", "on")]);
     let log = run_chaos(&mut cluster, long_test_seconds(30), kill_and_restart_nodes);
     for node in 1..=3 {
         let status = cluster.wait_until("the log is compacted", || {
@@ -87,7 +87,16 @@ fn bytes_at_rotation(data_dir: &Path) -> Option<u64> {
 #[test]
 #[ignore = "long"]
 fn writes_survive_random_faults_exactly_once() {
-    let mut cluster = TestCluster::start(3);
+    check_random_faults(TestCluster::start(3));
+}
+
+#[test]
+#[ignore = "long"]
+fn writes_survive_random_faults_exactly_once_with_pre_vote() {
+    check_random_faults(TestCluster::start_with(3, &[("PRE_VOTE", "on")]));
+}
+
+fn check_random_faults(mut cluster: TestCluster) {
     let mut injector = FaultInjector::new();
     run_chaos(&mut cluster, long_test_seconds(20), |cluster, rng| injector.run_round(cluster, rng));
     cluster.assert_no_violations();

@@ -52,13 +52,13 @@ fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usiz
     let _ = to.shutdown(std::net::Shutdown::Both);
 }
 
-/// Returns the log lines in which the node became a pre-candidate or stepped down as leader.
+/// Returns the log lines in which the node became a candidate or stepped down as leader.
 fn election_lines(cluster: &TestCluster, node: usize) -> Vec<String> {
     cluster.flush_log_lines();
     cluster
         .log_lines(node)
         .into_iter()
-        .filter(|line| line.contains("-> pre-candidate") || line.contains("leader -> "))
+        .filter(|line| line.contains("-> candidate") || line.contains("leader -> "))
         .collect()
 }
 

@@ -5,7 +5,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{SLOW_TIMERS, TestCluster, copy_program, replace_program};
+use crate::common::{SLOW_TIMERS, SLOW_TIMERS_WITH_PRE_VOTE, TestCluster, copy_program, replace_program};
 
 /// Injects a fault, and asserts that the node accepts it.
 #[track_caller]
@@ -64,7 +64,7 @@ fn delay_preserves_order_and_affects_only_one_peer() {
 
 #[test]
 fn one_way_cut_and_loss_drop_messages() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS_WITH_PRE_VOTE);
     let leader = cluster.wait_for_leader();
     let [follower_a, follower_b] = cluster.other_nodes(leader)[..] else { panic!() };
     // Drop the followers' acknowledgements. The followers receive the entry, but the leader must not count it as
@@ -156,7 +156,7 @@ fn held_messages_wait_for_a_delivery_command() {
     assert!(cluster.log_lines_with(follower_b, "\"held\"").is_empty(), "{}", cluster.recent_output());
     assert!((1..=3).all(|node| cluster.log_lines_with(node, " lost: ").is_empty()), "{}", cluster.recent_output());
     assert!(
-        [follower_a, follower_b].iter().all(|node| cluster.log_lines_with(*node, "pre-candidate").is_empty()),
+        [follower_a, follower_b].iter().all(|node| cluster.log_lines_with(*node, "-> candidate").is_empty()),
         "{}",
         cluster.recent_output()
     );
@@ -190,7 +190,7 @@ fn held_messages_wait_for_a_delivery_command() {
 /// it is released.
 #[test]
 fn held_vote_survives_reconnection_of_candidate() {
-    let cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let [candidate, voter] = cluster.other_nodes(leader)[..] else { panic!() };
     (1..=3).for_each(|node| inject(&cluster, node, "timer off"));
@@ -226,13 +226,9 @@ fn fault_is_logged_before_its_effect() {
     cluster.append("heard");
     cluster.wait_for_equal_logs();
     inject(&cluster, follower, "timeout");
-    cluster.wait_for_log_lines(follower, "follower -> pre-candidate", 1);
+    cluster.wait_for_log_lines(follower, "follower -> candidate", 1);
     let fault_line = last_line_index(&cluster, follower, "FAULT      timeout: the election timer fires now");
-    assert!(
-        fault_line < last_line_index(&cluster, follower, "follower -> pre-candidate"),
-        "{}",
-        cluster.recent_output()
-    );
+    assert!(fault_line < last_line_index(&cluster, follower, "follower -> candidate"), "{}", cluster.recent_output());
     inject(&cluster, follower, "crash");
     assert_eq!(cluster.wait_for_exit(follower).code(), Some(137));
     let last_line = cluster.log_lines(follower).pop().unwrap_or_default();

@@ -9,7 +9,7 @@ use std::process::Stdio;
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 
 use crate::common::prerequisites::{PYTHON, require_program};
-use crate::common::{Connection, SLOW_TIMERS, TestCluster, clean_command};
+use crate::common::{Connection, SLOW_TIMERS, SLOW_TIMERS_WITH_PRE_VOTE, TestCluster, clean_command};
 
 // The `*_CALL` constants are the exact requests that Python 3.11 sends to `http://127.0.0.1:1234`.
 const IS_LEADER_CALL: &str = "\
@@ -107,7 +107,7 @@ fn xml_rpc_calls_return_true_only_on_leader() {
 
 #[test]
 fn xml_rpc_append_returns_false_when_the_leader_steps_down() {
-    let mut cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "on")]);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS_WITH_PRE_VOTE);
     let leader = cluster.wait_for_leader();
     (1..=3).filter(|node| *node != leader).for_each(|node| cluster.kill(node));
     assert_eq!(send_request(&cluster, leader, SET_5_CALL), "200 0");
@@ -121,7 +121,7 @@ fn xml_rpc_append_returns_false_when_the_leader_steps_down() {
 /// `tests/simulation/xml_rpc_tests.rs` checks the timing, and slow disks and links.
 #[test]
 fn xml_rpc_append_returns_false_on_a_leader_without_majority() {
-    let mut cluster = TestCluster::start_with(3, &[SLOW_TIMERS[0], SLOW_TIMERS[1], ("PRE_VOTE", "off")]);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
     let followers = cluster.other_nodes(leader);
     followers.iter().for_each(|node| cluster.kill(*node));

@@ -123,7 +123,7 @@ fn help_lists_each_flag_with_variable_and_default() {
             ["--data-dir", "DATA_DIR", "data/node_<id>"],
             ["--election-timeout-ms", "ELECTION_TIMEOUT_MS", "6000-10000"],
             ["--heartbeat-interval-ms", "HEARTBEAT_INTERVAL_MS", "2000"],
-            ["--pre-vote", "PRE_VOTE", "on"],
+            ["--pre-vote", "PRE_VOTE", "off"],
             ["--snapshot-log-bytes", "SNAPSHOT_LOG_BYTES", "4194304"],
             ["--faults", "FAULTS", "off"],
             ["--color", "COLOR", "auto"],

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use raft_lab::event::{Event, EventKind, Reason};
+use raft_lab::types::Role;
 
 use crate::common::TestCluster;
 
@@ -50,14 +51,18 @@ fn default_timers_are_those_of_the_assignment() {
     });
     // The upper limit allows for a late tick.
     assert!((6000..11_500).contains(&shortest), "the shortest timeout is not 6 to 10 s: {shortest} ms");
+
+    // The default roles are the assignment's too.
+    let events = [without_leader.all_events(), with_leader.all_events()].concat();
+    assert!(events.iter().all(|event| event.role != Role::PreCandidate), "{}", with_leader.recent_output());
 }
 
 #[test]
 fn election_timeouts_are_random_within_their_range() {
     // Only one node of each cluster runs, so it repeats its pre-vote. Unlike an election, that needs no disk sync.
+    let settings = [("ELECTION_TIMEOUT_MS", "200-400"), ("HEARTBEAT_INTERVAL_MS", "50"), ("PRE_VOTE", "on")];
     let clusters = [(); 2].map(|()| {
-        let mut cluster =
-            TestCluster::new_stopped(3, &[("ELECTION_TIMEOUT_MS", "200-400"), ("HEARTBEAT_INTERVAL_MS", "50")]);
+        let mut cluster = TestCluster::new_stopped(3, &settings);
         cluster.start_node(1);
         cluster
     });

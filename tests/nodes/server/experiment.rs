@@ -114,22 +114,19 @@ fn key_value_store_survives_failover_and_quorum_loss() {
     let [stopped_follower, survivor] = experiment.cluster.other_nodes(after_second_put.leader)[..] else { panic!() };
     experiment.cluster.kill(stopped_follower);
     assert_eq!(experiment.wait_until_stable("the two remaining nodes are stable"), after_second_put);
-    // Then stop the leader. The surviving follower has no quorum and no leader, and its failed pre-votes do not raise
-    // its term. In the course's report, the last node still claimed to be leader. That cannot happen here, because a
-    // leader without a majority steps down.
+    // Then stop the leader. The surviving follower has no quorum and no leader, and each failed election raises
+    // its term.
     experiment.cluster.kill(after_second_put.leader);
-    let survivor_status = experiment.cluster.wait_until("the survivor is a pre-candidate", || {
-        // The status field `state` is 1 for a candidate or a pre-candidate.
+    let survivor_status = experiment.cluster.wait_until("the survivor is a candidate", || {
+        // The status field `state` is 1 for a candidate.
         Some(experiment.web.node_status(survivor)).filter(|status| json_number(status, "state") == 1)
     });
     assert_eq!(
         (json_member(&survivor_status, "leader"), json_member(&survivor_status, "has_quorum")),
         (Some(Json::Null), Some(Json::Bool(false)))
     );
-    assert_eq!(
-        (json_number(&survivor_status, "raft_term"), json_number(&survivor_status, "commit_idx")),
-        (after_second_put.term, after_second_put.commit)
-    );
+    assert!(json_number(&survivor_status, "raft_term") > after_second_put.term);
+    assert_eq!(json_number(&survivor_status, "commit_idx"), after_second_put.commit);
 
     // Task 3.5: PUT, APPEND and GET fail, because there is no leader. A local read still returns the
     // survivor's committed state.

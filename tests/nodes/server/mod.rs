@@ -21,7 +21,7 @@ use crate::common::prerequisites::require_program;
 use crate::common::web::json::Json;
 use crate::common::web::{WebServer, json_member, web_command};
 use crate::common::{
-    SLOW_TIMERS, TEST_TIMEOUT, TestCluster, binary_path, clean_command, find_free_port_range, wait_until,
+    SLOW_TIMERS_WITH_PRE_VOTE, TEST_TIMEOUT, TestCluster, binary_path, clean_command, find_free_port_range, wait_until,
     while_sending_slowly,
 };
 
@@ -226,7 +226,7 @@ fn any_node_has_value(cluster: &TestCluster, key: usize) -> bool {
 
 #[test]
 fn error_503_states_whether_write_may_still_commit() {
-    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS_WITH_PRE_VOTE);
     let leader = cluster.wait_for_leader();
     let web = WebServer::start(&cluster, &["--timeout", GIVE_UP_TIMEOUT]);
     let followers = cluster.other_nodes(leader);
@@ -375,11 +375,10 @@ fn body_may_start_with_byte_order_mark() {
     assert_eq!(web.get(1, "/keys/a").expect_status(200).body.matches("\"Jürgen 🦀\"").count(), 3);
 }
 
-/// The followers stay connected, but hold back their replies. A leader would normally step down then (check-quorum), so
-/// the test sets `PRE_VOTE=off`, which disables check-quorum too.
+/// The followers stay connected, but hold back their replies. Without check-quorum, the leader does not step down.
 #[test]
 fn leader_without_replies_from_majority_reports_no_quorum() {
-    let cluster = TestCluster::start_with(3, &[("PRE_VOTE", "off"), ("ELECTION_TIMEOUT_MS", "1200-2000")]);
+    let cluster = TestCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "1200-2000")]);
     let (leader, web) = (cluster.wait_for_leader(), WebServer::start(&cluster, &[]));
     assert_eq!(cluster.request(leader, "timers").unwrap(), ["timers election-timeout-ms=1200-2000"]);
     for follower in cluster.other_nodes(leader) {

@@ -83,8 +83,9 @@ impl Writes {
         for follower in &followers {
             cluster.kill(*follower);
         }
-        // The answer comes when the leader steps down.
-        cluster.request(leader, &request).unwrap();
+        let mut connection = cluster.connect_or_fail(leader);
+        connection.send(&request).unwrap();
+        cluster.wait_for_log_lines(leader, &format!("{quoted_text} from client"), 1);
         cluster.kill(leader);
 
         for follower in followers {
