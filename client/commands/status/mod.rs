@@ -36,11 +36,11 @@ Columns:
   snapshot   Last entry in the node's snapshot, if any node has one
   peers up   Number of other nodes that it is connected to
 
-Lines below the table report active faults, slow disks, busy nodes, missing
-entries, nodes that others cannot connect to, and nodes that the others ignore,
-for example because they lost their data (see `client readmit`). Not every loss
-of data is reported. At 20 or more entries per second, an extra line shows the
-leader's throughput and batch sizes.
+Lines below the table report stale leaders, active faults, slow disks, busy
+nodes, missing entries, nodes that others cannot connect to, and nodes that the
+others ignore, for example because they lost their data (see `client readmit`).
+Not every loss of data is reported. At 20 or more entries per second, an extra
+line shows the leader's throughput and batch sizes.
 
 If the answers show that the nodes are not one cluster, or that it cannot
 commit, the last line says why: for example no majority, a leader that is cut

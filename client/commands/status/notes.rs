@@ -21,13 +21,14 @@ const MIN_ENTRIES_PER_SECOND_TO_SHOW_LOAD: u64 = 20;
 pub fn collect_notes(options: &Options, nodes: &[PolledNode]) -> String {
     let mut notes = String::new();
 
-    // If the nodes were set up as different clusters, they reject each other. These two kinds of notes would then blame
-    // the network or a loss of data.
+    // If the nodes were set up as different clusters, they reject each other. These notes would then blame the network
+    // or a loss of data, and compare unrelated terms.
     let is_one_cluster = describe_cluster_mismatch(nodes).is_none();
     if is_one_cluster {
         let missing_connections = poll_missing_connections(nodes);
         notes += &describe_missing_connections(&missing_connections);
         notes += &format_trust_warnings(options, nodes);
+        notes += &describe_stale_leaders(nodes);
     }
 
     notes += &describe_injected_faults(options, nodes);
@@ -40,6 +41,22 @@ pub fn collect_notes(options: &Options, nodes: &[PolledNode]) -> String {
 
     notes += &describe_slow_or_busy_nodes(nodes);
     notes
+}
+
+/// Returns a line for each leader that a leader of a later term has replaced.
+fn describe_stale_leaders(nodes: &[PolledNode]) -> String {
+    let mut lines = String::new();
+    let Some(newest) = find_leader_status(statuses_of(nodes)) else { return lines };
+
+    for status in statuses_of(nodes) {
+        if status.leads() && status.term < newest.term {
+            lines += &format!(
+                "{}: stale leader of term {}: it has not heard that {} leads term {}\n",
+                status.node, status.term, newest.node, newest.term
+            );
+        }
+    }
+    lines
 }
 
 /// Returns a line for each active fault, such as a link that the user has cut with `client fault`.

@@ -361,6 +361,27 @@ fn split_vote_with_pre_vote_needs_majority_of_followers() {
     assert!(error.contains(&format!("to win a pre-vote; help: start node_{stopped}")), "{error}");
 }
 
+#[test]
+fn status_names_a_stale_leader() {
+    let cluster = TestCluster::start_with_fixed_leader(3, &[]);
+    let old_leader = cluster.wait_for_leader();
+    let new_leader = cluster.other_nodes(old_leader)[0];
+
+    expect_success(&cluster, &["partition", &old_leader.to_string()]);
+    let status = expect_success(&cluster, &["status"]);
+    assert!(!status.contains("stale"), "{status}");
+
+    cluster.inject_fault(new_leader, "timeout").unwrap();
+    cluster.wait_for_log_lines(new_leader, "candidate -> leader", 1);
+    let status = expect_success(&cluster, &["status"]);
+    let expected =
+        format!("node_{old_leader}: stale leader of term 1: it has not heard that node_{new_leader} leads term 2");
+    assert_eq!(Vec::from_iter(status.lines().filter(|line| line.contains("stale"))), [expected], "{status}");
+
+    let stdout = expect_success(&cluster, &["append", "für den neuen"]);
+    assert_eq!(stdout, "ok 3@2 \"für den neuen\"\n");
+}
+
 /// Performs an exercise of client/docs/faults.md, with the commands from that page.
 #[test]
 fn exercise_makes_terms_grow() {
