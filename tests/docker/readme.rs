@@ -83,6 +83,24 @@ pub fn check_and_save(runs: &[&str]) {
     }
 }
 
+/// Cuts the dead leader out of the newest run with the README's command, and the times of the checklist.
+pub fn cut_out_dead_leader() {
+    let report = run_readme_command("client verify");
+    let (_, example) = report.split_once("seen      dead leader: ").expect(&report);
+    let evidence = example.lines().filter_map(|line| line.split_once(".log:"));
+    let lines = Vec::from_iter(evidence.take(2).map(|(_, numbered)| numbered.split_once("  ").unwrap().1));
+
+    let mut words = Vec::from_iter(command("--from").split(' '));
+    for (flag, line) in ["--from", "--to"].into_iter().zip(&lines) {
+        let position = words.iter().position(|word| *word == flag).expect(flag);
+        words[position + 1] = line.split(' ').next().unwrap();
+    }
+    run_manual_command(&words.join(" "), WORK_DIR);
+
+    let page = fs::read_to_string(Path::new(WORK_DIR).join(words.last().unwrap())).unwrap();
+    assert!(page.contains(lines[1]), "the page lacks the election: {}", lines[1]);
+}
+
 /// Runs the manual's other Docker commands for the file that [`check_and_save`] has written.
 pub fn use_saved_run() {
     run_manual_command(&page_command("client/docs/log.md", "--html"), WORK_DIR);
@@ -97,13 +115,20 @@ pub fn use_saved_run() {
 
 #[test]
 fn introduction_runs_and_tests_the_project() {
-    let expected = ["docker compose up --build", "cargo run --bin client -- cluster --http-base 12341", "cargo test"];
+    let expected = [
+        "docker compose up --build",
+        "docker exec lab client append hello",
+        "docker container stop node_3",
+        "docker container start node_3",
+        "cargo test",
+    ];
     assert_eq!(Vec::from_iter(commands_in(introduction())), expected);
 }
 
 #[test]
-fn introduction_links_to_the_guide() {
+fn introduction_links_to_the_guide_and_the_exam() {
     assert!(introduction().contains("](client/docs/raft.md)"));
+    assert!(introduction().contains("](client/docs/exam.md)"));
 }
 
 /// Runs the two commands for people without Docker, with the image's `client` in place of `cargo run`. They use the
