@@ -16,7 +16,7 @@ pub fn fit_to_cluster(options: &Options, scenarios: Vec<RunnableStory>) -> Resul
 
     let polled = poll_all(options)?;
     let Some(pre_vote) = common_pre_vote(statuses_of(&polled)).map_err(Failure::Usage)? else {
-        // If the nodes are stopped, each scenario will say so.
+        // The nodes do not report the setting, or are stopped. In the second case, each scenario will say so.
         return Ok(scenarios);
     };
     scenarios.into_iter().map(|scenario| fit_to_pre_vote(scenario, pre_vote)).collect()

@@ -128,7 +128,7 @@ impl Interpreter<'_> {
     }
 
     fn restart_leader(&mut self, leader: NodeId) -> ScenarioResult {
-        let announcement = format!("A story begins without a leader. {leader} does not step down, so it is restarted.");
+        let announcement = format!("A story begins without a leader, so {leader} is restarted.");
         self.harness.narrator.print_paragraph(&announcement)?;
         self.explain_remaining_leader()?;
 

@@ -42,8 +42,8 @@ pub const COMMANDS: [CommandHelp; 21] = [
     CommandHelp {
         usage: "lab 3",
         in_virtual_time: Some(
-            "starts three nodes with pre-vote. Add pre-vote=off for the paper's basic protocol, or one of bug=1 to bug=7 for buggy \
-             nodes",
+            "starts three nodes with pre-vote. Add pre-vote=off for the paper's basic protocol, or one of bug=1 to \
+             bug=7 for buggy nodes",
         ),
         with_processes: Differs("starts three processes, without bugs"),
         with_student: Differs("starts your file as three nodes"),

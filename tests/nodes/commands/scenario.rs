@@ -188,7 +188,7 @@ fn scenario_on_nodes_without_pre_vote_narrates_none() {
     let output = run_on(&cluster, "typical-run", "");
     let text = combined_output(&output);
     assert!(output.status.success(), "{text}");
-    assert!(text.contains("so it is restarted") && !text.contains("Waiting to see"), "{text}");
+    assert!(text.contains(" is restarted.") && !text.contains("Waiting to see"), "{text}");
     assert!(text.contains("It is a candidate in term"), "{text}");
 
     let (_settings, narration) = text.split_once("pre-vote off.").expect(&text);
@@ -259,7 +259,7 @@ fn scenario_runs_while_another_client_reads() {
     let text = combined_output(&output);
     assert!(output.status.success(), "{text}");
     // On a busy machine, the reader may pause long enough for the leader to step down.
-    assert_eq!(text.contains("so it is restarted"), text.contains("Another client may be reading"), "{text}");
+    assert_eq!(text.contains(" is restarted."), text.contains("Another client may be reading"), "{text}");
 }
 
 #[test]
