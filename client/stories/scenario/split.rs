@@ -57,13 +57,19 @@ pub fn split_vote(
     requested_candidates: &[NodeId],
     narrator: Narrator,
 ) -> Result<SplitVoteOutcome, Failure> {
-    let plan = SplitPlan::assign_roles(options, requested_candidates)?;
+    let mut plan = SplitPlan::assign_roles(options, requested_candidates)?;
     narrator.print_legend()?;
 
     let nodes = ScenarioNodes::attach(options)?;
     let mut harness = Harness::new(nodes, narrator, HEARTBEAT_INTERVAL);
     // Keep the harness from waiting for the stopped nodes.
     harness.mark_stopped(&plan.stopped_nodes);
+
+    if !plan.has_one_term {
+        // A node that has been cut off may depose the leader, which changes the roles.
+        wait_for_common_leader(&mut harness).map_err(|error| explain_error(error, &plan, options))?;
+        plan = SplitPlan::assign_roles(options, requested_candidates)?;
+    }
 
     match split_and_elect(&plan, &mut harness, options) {
         Ok(outcome) => {
@@ -76,6 +82,14 @@ pub fn split_vote(
             Err(explain_error(error, &plan, options))
         }
     }
+}
+
+fn wait_for_common_leader(harness: &mut Harness) -> ScenarioResult {
+    harness
+        .narrator
+        .print_comment("The nodes are in different terms. Next: all faults end, and they agree on a leader.")?;
+    harness.heal()?;
+    harness.wait_until("a leader that all nodes follow", |harness| harness.agreed_leader().is_some())
 }
 
 /// Splits the vote, and lets the cluster elect a leader.

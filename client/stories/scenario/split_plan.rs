@@ -18,8 +18,10 @@
 //!
 //! If the nodes run with pre-vote, its requests and replies are delivered first, in the same way.
 
+use std::collections::BTreeSet;
+
 use raft_lab::text::join_with_and;
-use raft_lab::types::{NodeId, majority};
+use raft_lab::types::{NodeId, Term, majority};
 
 use crate::net::advice::specific_help;
 use crate::net::status::{PolledNode, SizeMismatch, common_pre_vote, find_leader_status, poll_all, statuses_of};
@@ -42,6 +44,8 @@ pub struct SplitPlan {
     pub stopped_nodes: Vec<NodeId>,
     /// Whether the nodes run with pre-vote.
     pub pre_vote: bool,
+    /// Whether all running nodes are in the same term.
+    pub has_one_term: bool,
     /// A node without an address gets no role, so it may vote, and decide the election.
     pub size_mismatch: Option<SizeMismatch>,
 }
@@ -91,7 +95,10 @@ impl SplitPlan {
             common_pre_vote(statuses_of(&polled)).map_err(|error| Failure::Failed(format!("split-vote: {error}")))?;
         // The steps for pre-vote also work on nodes without it.
         let pre_vote = reported_pre_vote.unwrap_or(true);
-        Ok(SplitPlan { leader, candidates, voters, stopped_nodes, pre_vote, size_mismatch })
+
+        let terms: BTreeSet<Term> = statuses_of(&polled).map(|status| status.term).collect();
+        let has_one_term = terms.len() == 1;
+        Ok(SplitPlan { leader, candidates, voters, stopped_nodes, pre_vote, has_one_term, size_mismatch })
     }
 
     /// Returns the voters and the old leader.

@@ -361,6 +361,23 @@ fn split_vote_with_pre_vote_needs_majority_of_followers() {
     assert!(error.contains(&format!("to win a pre-vote; help: start node_{stopped}")), "{error}");
 }
 
+/// Without pre-vote, the isolated follower has a higher term. It deposes the leader, and may be the next one.
+#[test]
+fn split_vote_works_while_a_follower_is_cut_off() {
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
+    cluster.wait_for_equal_logs();
+    let leader = cluster.wait_for_leader();
+    let isolated = cluster.other_nodes(leader)[0];
+
+    expect_success(&cluster, &["partition", &isolated.to_string()]);
+    cluster.wait_for_log_lines(isolated, "follower -> candidate", 1);
+    let stdout = expect_success(&cluster, &["split-vote"]);
+
+    assert!(stdout.contains("in different terms") && stdout.contains("Split vote in term "), "{stdout}");
+    assert_no_faults(&cluster);
+    cluster.assert_no_violations();
+}
+
 #[test]
 fn status_names_a_stale_leader() {
     let cluster = TestCluster::start_with_fixed_leader(3, &[]);
