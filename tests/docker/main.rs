@@ -97,7 +97,6 @@ fn required_scenarios_pass_with_default_timers() {
         "the `lab` container must relay log lines with Compose 2, but not with Compose 1"
     );
     readme::check_and_save(&["typical run", "dead leader", "dead follower"]);
-    readme::cut_out_dead_leader();
     assert_eq!(count_lines(&["PRE-CAND"]), 0, "the default roles are follower, candidate and leader");
     // Stop all nodes, and kill the relay process in the `lab` container. The container must still accept commands.
     docker(&[&["container", "stop"], &THREE_NODES[..]].concat());
@@ -552,6 +551,7 @@ fn readme_scenarios_pass(_: &ComposeCluster) {
         "{scenario_output:?}"
     );
     readme::check_and_save(&["typical run", "split vote", "dead leader", "dead follower"]);
+    readme::cut_out_dead_leader();
     readme::use_saved_run();
 }
 
