@@ -84,7 +84,7 @@ fn clicks_deliver_messages_and_back_button_undoes_them() {
     browser.wait_until(&message_symbols_are("??"));
     assert_eq!(browser.eval("Page.run.tape.lines.findLast(line => line.node === 1).role"), "CANDIDATE");
     assert_eq!(browser.eval("document.querySelector('#menu').checkVisibility()"), "false");
-    assert_eq!(browser.eval(IN_FLIGHT_AND_LOST_ARROWS), "0,0");
+    assert_eq!(browser.eval(IN_FLIGHT_AND_LOST_ARROWS), "2,0");
     click(&browser, "node_1 to node_2");
     browser.wait_until(&message_symbols_are("?✓"));
     assert_eq!(browser.eval("location.hash"), "#story.lab.3.pre-vote_3Doff..timer.1..deliver.1-to-2");

@@ -98,7 +98,9 @@ fn caption_matches_actual_node_state() {
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn caption_explains_stalled_write_retry_and_stale_log() {
-    let (mut cluster, _web, browser) = open_page_with_settings(&VERY_SLOW_TIMERS);
+    // The client retries because check-quorum makes the leader step down.
+    let settings = [VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1], ("PRE_VOTE", "on")];
+    let (mut cluster, _web, browser) = open_page_with_settings(&settings);
     let old_leader = cluster.wait_for_leader();
     let (follower_a, follower_b) = (old_leader % 3 + 1, (old_leader + 1) % 3 + 1);
     // A string that exceeds the limit of 64 KiB must reach the server and be rejected. A string of exactly 64 KiB must
