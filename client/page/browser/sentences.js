@@ -47,6 +47,10 @@
     if (line.kind === 'voteSelf' && nodeIds.length > 1) {
       return `${listIds(nodeIds)} timed out, and started elections in term ${line.term}. Each voted for itself.`;
     }
+    // With a pre-vote, the timeout is an earlier step.
+    if (line.kind === 'voteSelf' && !state.student && !state.nodes[line.node - 1].preVote) {
+      return `node_${line.node} timed out, ${actionOf(line)}.`;
+    }
 
     const action = actionOf(line);
     if (action) return `${listIds(nodeIds)} ${action}.`;

@@ -181,7 +181,7 @@ fn replay_shows_caption_and_walkthrough_for_last_event() {
         (
             "lab 3 pre-vote=off\ntimer 1\ndeliver\ntimer 2\ndeliver 2->1\ntimer 1".to_string(),
             "node_1 is a candidate in term 3.",
-            &["Before: ", "node_2 is a candidate in term 2.", "node_1 started an election in term 3"],
+            &["Before: ", "node_2 is a candidate in term 2.", "node_1 timed out, started an election in term 3"],
         ),
         (format!("{cause_split_vote}heal\nrun 3s"), "Split vote in term 2", &split_vote_steps),
         (

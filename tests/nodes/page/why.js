@@ -157,7 +157,7 @@ const CLAIMS = [
   [`${LIST} timed out earlier, but did not win\\.`, (list) => named(list).every((one) => election.earlier.includes(one))],
   [`${N} first timed out while ${N} was still the leader of term (\\d+)\\.`, (winner, name, term) => node(winner) === election.winner && hasLed(node(name), term)],
   [`${N}, the leader of term (\\d+), committed (".*?") at index (\\d+): the entry is on (\\d) of \\d nodes\\.`, (name, t, w, i, count) => hasLed(node(name), t) && committed.has(`${i}@${t}`) && holders({ i: +i, t: +t }).length === +count],
-  [`${N} started an election in term (\\d+), and voted for itself\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
+  [`${N} (?:timed out, )?started an election in term (\\d+), and voted for itself\\.`, (name, term) => node(name).term > term || node(name).vote === node(name).id],
   [`(?:The leader, )?${N},? stopped\\.`, (name) => !node(name).up],
   [`${LIST} (?:is|are) also down\\.`, (list) => named(list).every((one) => !one.up)],
   [`${LIST} (?:re)?started( with its log| with their logs)?\\.`, (list, log) => named(list).every((one) => one.up && (!log || last(one).i > 0))],
