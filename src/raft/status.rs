@@ -57,6 +57,10 @@ impl Raft {
         self.config.election_timeout
     }
 
+    pub(crate) fn heartbeat_interval(&self) -> Duration {
+        self.config.heartbeat_interval
+    }
+
     pub(crate) fn uses_pre_vote(&self) -> bool {
         self.config.pre_vote
     }

@@ -149,6 +149,19 @@ fn time_with_stopped_timers_does_not_count() {
     }
 }
 
+#[test]
+fn time_in_which_the_leader_is_frozen_does_not_count() {
+    let (mut world, leader) = idle_cluster(0);
+    stop_timers(&mut world, &[(leader + 1) % 3, (leader + 2) % 3]);
+
+    world.nodes[leader].paused_until = world.now + MIN_ELECTION_TIMEOUT;
+    append(&mut world, leader, "grüße");
+    run_for(&mut world, 2 * MIN_ELECTION_TIMEOUT);
+
+    assert_eq!(client_lines(&world), Vec::<String>::new());
+    assert_eq!(commit_count(&world, "grüße"), 3);
+}
+
 fn stop_timers(world: &mut World, nodes: &[usize]) {
     for &node in nodes {
         let process = world.nodes[node].process.as_mut().unwrap();

@@ -19,7 +19,7 @@ impl<I: Io> RaftLoop<I> {
     pub(super) fn handle_xml_rpc_appends(&mut self, taken_at: Duration) -> Result<(), DiskError> {
         self.pending_xml_rpc.retain(|token| self.requests.is_pending(*token));
 
-        if let Some(silent_since) = self.majority_silent_since()
+        if let Some(silent_since) = self.majority_silent_since(taken_at)
             && silent_since + self.max_silence() <= taken_at
         {
             self.fail_xml_rpc_appends(taken_at - silent_since);
@@ -40,7 +40,8 @@ impl<I: Io> RaftLoop<I> {
         if self.pending_xml_rpc.is_empty() {
             return None;
         }
-        Some(self.majority_silent_since()? + self.max_silence())
+        let silent_since = self.majority_silent_since(self.replica.io.now())?;
+        Some(silent_since + self.max_silence())
     }
 
     fn fail_xml_rpc_appends(&mut self, silence: Duration) {
@@ -58,12 +59,10 @@ impl<I: Io> RaftLoop<I> {
     }
 
     /// Returns `None` unless this node is a leader that expects replies.
-    fn majority_silent_since(&self) -> Option<Duration> {
+    fn majority_silent_since(&self, now: Duration) -> Option<Duration> {
         let last_contact = self.replica.last_majority_contact()?;
-
-        // While an injected fault stops the timers, the leader sends no heartbeats, so it gets no replies either.
-        let timers_started_at = self.timers.running_since()?;
-        Some(last_contact.max(timers_started_at))
+        let heartbeats_since = self.heartbeat_streak.started_at(now)?;
+        Some(last_contact.max(heartbeats_since))
     }
 
     fn max_silence(&self) -> Duration {
