@@ -25,6 +25,8 @@ const ERASE_TO_END_OF_LINE: &str = "\x1b[K";
 const ERASE_TO_END_OF_SCREEN: &str = "\x1b[J";
 /// Moves the cursor down by one line. On the last line, it scrolls the screen. Unlike a newline, it keeps the column.
 const MOVE_DOWN_OR_SCROLL: &str = "\x1bD";
+/// Moves the cursor up by one line. On the first line, it moves all text down instead, and adds an empty line.
+const MOVE_UP_OR_SCROLL: &str = "\x1bM";
 
 /// Text that ends with a newline. A finished row may take several lines of the terminal. A redrawable row takes one.
 pub struct Row {
@@ -98,12 +100,18 @@ impl BottomRows {
 }
 
 fn overwrite_in_place(rows: &[Row]) -> String {
-    let mut output = format!("{}\r", move_up(rows.len()));
+    let mut lines = "\r".to_string();
     for row in rows {
-        output += ERASE_TO_END_OF_LINE;
-        output += &row.painted;
+        lines += ERASE_TO_END_OF_LINE;
+        lines += &row.painted;
     }
-    keeping_cursor(&output)
+    format!("{}{}{}", move_to_old_rows(rows.len()), keeping_cursor(&lines), move_down(rows.len()))
+}
+
+/// Moves the cursor from the input line to the first of the `count` rows above it. If the user has cleared the screen,
+/// those rows are gone, and the input line is at the top. It then moves down to make room for them.
+fn move_to_old_rows(count: usize) -> String {
+    MOVE_UP_OR_SCROLL.repeat(count)
 }
 
 /// A row can be inserted only if it fits on the screen together with the input line, so the size must be known.
@@ -116,10 +124,10 @@ fn can_insert(rows: &[&Row], screen: Screen) -> bool {
 fn insert_above_input(old_count: usize, rows: &[&Row], screen_width: usize) -> String {
     let mut output = String::new();
 
-    // The input line moves up, and the cursor follows it.
+    // The input line moves up to the cursor.
     if old_count > 0 {
-        output += &keeping_cursor(&format!("{}{}", move_up(old_count), delete_lines(old_count)));
-        output += &move_up(old_count);
+        output += &move_to_old_rows(old_count);
+        output += &keeping_cursor(&delete_lines(old_count));
     }
 
     // Insert one row at a time, because all of them together may not fit on the screen.

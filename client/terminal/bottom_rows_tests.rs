@@ -52,7 +52,7 @@ fn random_rows(random: &mut Random, count: u64, max_width: u64) -> Vec<String> {
 }
 
 /// The user types one character after each update. The screen starts empty and fills up. Some updates have more rows
-/// than the screen, and some rows are wider than the screen.
+/// than the screen, and some rows are wider than the screen. Sometimes the user clears the screen.
 #[test]
 fn typed_text_stays_below_all_rows() {
     for seed in 0..200 {
@@ -76,6 +76,11 @@ fn typed_text_stays_below_all_rows() {
             typed.push(key);
             let expected = [all_finished.clone(), redrawable, vec![typed.clone()]].concat();
             assert_eq!(session.terminal.rows(), expected, "seed {seed}");
+
+            if random.below(5) == 0 {
+                session.terminal.clear();
+                all_finished.clear();
+            }
         }
     }
 }

@@ -71,6 +71,17 @@ impl Emulator {
         rows
     }
 
+    /// Imitates a terminal's own command to clear the screen, such as Cmd-K, of which the program is not told. Only the
+    /// cursor's line stays, and becomes the first.
+    #[allow(dead_code, reason = "only some of the programs that include this file use it")]
+    pub fn clear(&mut self) {
+        let height = self.screen.len();
+        self.scrollback.clear();
+        self.screen = vec![self.screen[self.cursor.line].clone()];
+        self.screen.resize(height, Line::default());
+        self.cursor.line = 0;
+    }
+
     fn print(&mut self, character: char) {
         // These are the wide characters that the tests use.
         let is_wide = matches!(character, '✅' | '\u{2e80}'..);
@@ -115,6 +126,8 @@ impl Emulator {
             "7" => self.saved_cursor = self.cursor,
             "8" => self.cursor = self.saved_cursor,
             "D" => self.move_down_or_scroll(),
+            "M" if line == 0 => self.screen.insert(0, Line::default()),
+            "M" => self.cursor.line -= 1,
             "[A" => self.cursor.line = line.saturating_sub(count),
             "[B" => self.cursor.line = (line + count).min(height - 1),
             // Erase to the end of the line, or of the screen. With a number, these would erase other text.
