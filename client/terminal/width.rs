@@ -63,13 +63,23 @@ pub fn terminal_size() -> Option<TerminalSize> {
         return None;
     }
 
-    let terminal = File::open("/dev/tty").ok()?;
-    let output = Command::new("stty").arg("size").stdin(terminal).stderr(Stdio::null()).output().ok()?;
+    // `stty size` would be simpler. But the `stty` of uutils, which Ubuntu 26.04 has, then also sets the terminal's
+    // modes, and that suspends a background job.
+    let mut stty = Command::new("stty");
+    stty.arg("-a");
+    // Ask for English. uutils reads `LANG`, and the others `LC_ALL`.
+    stty.env("LANG", "C").env("LC_ALL", "C");
 
-    // The output is the number of rows and the number of columns, like `24 80`.
-    let size = String::from_utf8(output.stdout).ok()?;
-    let (rows, columns) = size.trim().split_once(' ')?;
-    Some(TerminalSize { rows: rows.parse().ok()?, columns: columns.parse().ok()? })
+    let terminal = File::open("/dev/tty").ok()?;
+    let output = stty.stdin(terminal).stderr(Stdio::null()).output().ok()?;
+    let settings = String::from_utf8(output.stdout).ok()?;
+    Some(TerminalSize { rows: stty_number(&settings, "rows")?, columns: stty_number(&settings, "columns")? })
+}
+
+/// Finds a number in the output of `stty -a`, such as `rows 24;` on Linux, or `24 rows;` on macOS.
+fn stty_number(settings: &str, name: &str) -> Option<u16> {
+    let setting = settings.split(';').find(|setting| setting.contains(name))?;
+    setting.split_whitespace().find_map(|word| word.parse().ok())
 }
 
 /// Wraps the text at spaces into rows of at most `width` columns. A word that is longer than a row is split.
@@ -176,6 +186,16 @@ fn char_display_width(c: char) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn size_is_found_in_the_settings_of_linux_and_macos() {
+        let linux = "speed 38400 baud; rows 24;\ncolumns 0; line = 0;\nintr = ^C; min = 1; time = 0;\n-parenb cs8";
+        let macos = "speed 9600 baud; 24 rows; 0 columns;\nlflags: icanon isig\ncchars: discard = ^O; min = 1;";
+        for settings in [linux, macos] {
+            assert_eq!((stty_number(settings, "rows"), stty_number(settings, "columns")), (Some(24), Some(0)));
+        }
+        assert_eq!(stty_number("speed 9600 baud; line = 0;", "rows"), None);
+    }
 
     #[test]
     fn wrap_breaks_at_spaces_and_inside_long_words() {

@@ -10,6 +10,8 @@ mod closed_output;
 mod cluster;
 mod cluster_startup;
 mod columns;
+#[cfg(unix)] // pseudo-terminals
+mod console;
 mod fault;
 mod kept_runs;
 mod keys;

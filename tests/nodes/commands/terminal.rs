@@ -8,9 +8,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use crate::common::terminal::Terminal;
-use crate::common::{
-    TEST_TIMEOUT, TempDir, TestCluster, binary_path, clean_command, find_free_port_range, poll, send_signal, wait_until,
-};
+use crate::common::{TempDir, TestCluster, binary_path, clean_command, find_free_port_range, send_signal, wait_until};
 
 fn start_watch(cluster: &TestCluster) -> Terminal {
     Terminal::start(&["--cluster", &cluster.peer_list(), "watch"])
@@ -18,7 +16,7 @@ fn start_watch(cluster: &TestCluster) -> Terminal {
 
 /// Runs the shell command `setup`, and then `client cluster` with one node. `$TMPDIR` is `dir`. Returns
 /// the terminal and the node's address.
-fn start_cluster(setup: &str, dir: &TempDir) -> (Terminal, String) {
+pub fn start_cluster(setup: &str, dir: &TempDir) -> (Terminal, String) {
     let port = find_free_port_range(2);
     let ports = [format!("--base-port={port}"), format!("--http-base={}", port + 1)];
     let arguments =
@@ -165,83 +163,6 @@ fn cluster_abbreviates_rows_and_keeps_full_lines() {
     // Accept exit code 3 (incomplete output) too. The client was killed, so the run may contain an event of one node
     // but lack the event of another node that caused it.
     assert!(report.contains("3 nodes") && matches!(output.status.code(), Some(0 | 3)), "{output:?}");
-}
-
-#[test]
-#[ignore = "needs python3"]
-fn cluster_keeps_half_typed_command_visible() {
-    let dir = TempDir::new();
-    let (mut terminal, address) = start_cluster(r#"until [ -e "$TMPDIR/typed" ]; do sleep 0.05; done"#, &dir);
-
-    // Type before the client starts, so that the echo cannot appear in the middle of an update of the screen.
-    terminal.type_keys("sto");
-    terminal.wait_for_row(0, &["sto"]);
-    fs::write(dir.path().join("typed"), "").unwrap();
-    terminal.wait_for_row(0, &[" COMMIT "]);
-
-    // The rows of these strings do not fit on one screen.
-    let strings = (1..=30).map(|number| format!("héllo {number}"));
-    let append = clean_command(binary_path("client")).args(["--cluster", &address, "append"]).args(strings).output();
-    assert!(append.unwrap().status.success());
-    terminal.wait_for_row(0, &[" COMMIT ", "héllo 30"]);
-
-    terminal.wait_until("the typed text below the footer", |rows| {
-        let [.., footer, input] = rows else { return None };
-        (footer.starts_with("-- page: ") && input == "sto").then_some(())
-    });
-    terminal.type_keys("p 1\n");
-    terminal.wait_for_row(0, &["-- node_1 is stopped"]);
-
-    terminal.type_keys("quit\n");
-    terminal.wait_for_exit();
-}
-
-#[test]
-#[ignore = "needs python3"]
-fn cluster_reads_commands_after_ctrl_d() {
-    let dir = TempDir::new();
-    let (mut terminal, _) = start_cluster("exec 2>/dev/null", &dir);
-    terminal.wait_for_row(0, &[" COMMIT "]);
-
-    terminal.type_keys("\x04\x04");
-    terminal.wait_for_row(0, &["-- Ctrl-D does not stop the cluster; to stop it, type quit"]);
-    terminal.type_keys("stop 1\n");
-    terminal.wait_for_row(0, &["-- node_1 is stopped; to restart it, type start 1"]);
-    assert_eq!(terminal.raw_output().matches("Ctrl-D").count(), 1, "{:#?}", terminal.rows());
-
-    // After text, two presses of Ctrl-D act like Enter. The text no longer counts, so it must leave the input line.
-    terminal.type_keys("sta\x04\x04");
-    let answer_row = terminal.wait_for_row(0, &["-- invalid command \"sta\""]);
-    terminal.wait_until("an empty input line", |rows| {
-        let has_footer_last = rows.len() > answer_row + 1 && rows[rows.len() - 1].starts_with("-- page: ");
-        (has_footer_last && rows.iter().any(|row| row == "sta")).then_some(())
-    });
-
-    terminal.type_keys("quit\n");
-    terminal.wait_for_exit();
-}
-
-/// Each read of a closed terminal returns no data, just like Ctrl-D. The client survives here, because it ignores
-/// SIGHUP, and prints to a file.
-#[test]
-#[ignore = "needs python3"]
-fn cluster_stops_reading_a_closed_terminal() {
-    let dir = TempDir::new();
-    let (mut terminal, address) = start_cluster(r#"trap '' HUP; exec > "$TMPDIR/run.log" 2>&1; echo $$"#, &dir);
-    let read_log = || fs::read_to_string(dir.path().join("run.log")).unwrap_or_default();
-    let log = wait_until("the first commit", read_log, |log| log.contains(" COMMIT "));
-    let pid = log.lines().next().unwrap();
-
-    terminal.close();
-    let crash = clean_command(binary_path("client")).args(["--cluster", &address, "fault", "1", "crash"]).output();
-
-    // Without a console and without nodes, the client exits by itself.
-    let log = poll(TEST_TIMEOUT, read_log, |log| log.contains("all nodes have exited"));
-    if !log.contains("all nodes have exited") {
-        send_signal("KILL", &[pid]);
-        panic!("the client still waits for commands: {crash:?}\n{log}");
-    }
-    assert!(!log.contains("Ctrl-D"), "{log}");
 }
 
 /// Imitates Ctrl-Z and `fg`. `watch` normally redraws its last row, but must not overwrite text that the shell printed
