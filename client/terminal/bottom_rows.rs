@@ -21,7 +21,7 @@ use super::width::{display_width, max_line_count};
 // The escape sequences of the VT102 terminal. The functions at the end of this file return those that take a number.
 const SAVE_CURSOR: &str = "\x1b7";
 const RESTORE_CURSOR: &str = "\x1b8";
-const ERASE_TO_END_OF_LINE: &str = "\x1b[K";
+pub const ERASE_TO_END_OF_LINE: &str = "\x1b[K";
 const ERASE_TO_END_OF_SCREEN: &str = "\x1b[J";
 /// Moves the cursor down by one line. On the last line, it scrolls the screen. Unlike a newline, it keeps the column.
 const MOVE_DOWN_OR_SCROLL: &str = "\x1bD";

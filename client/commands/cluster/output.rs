@@ -18,6 +18,7 @@ use super::config::ClusterConfig;
 use crate::commands::watch::LiveRows;
 use crate::log_output::feed::WatchedLine;
 use crate::log_output::throttle::{self, Throttle};
+use crate::os::console::Console;
 use crate::terminal::output::{Failure, print_raw, repeat_on_terminal};
 use crate::terminal::screen::Screen;
 use crate::terminal::{palette, width};
@@ -35,7 +36,7 @@ impl ClusterOutput {
         // If the nodes cannot keep the full lines, the terminal is the only place for them.
         if width::is_interactive() && config.run.is_some() {
             let rows = LiveRows::with_input(config.colors, footer);
-            ClusterOutput::Rows(Box::new(TerminalOutput { rows, throttle: Throttle::default(), has_changed: false }))
+            ClusterOutput::Rows(Box::new(TerminalOutput { rows, throttle: Throttle::default(), screen: None }))
         } else {
             let colors = config.colors;
             ClusterOutput::FullLines(FullLines { text: String::new(), colors, shows_marks: config.shows_marks })
@@ -66,14 +67,19 @@ impl ClusterOutput {
         for line in escape_controls(message).lines() {
             match self {
                 ClusterOutput::FullLines(full_lines) => full_lines.push_message(line),
-                ClusterOutput::Rows(terminal) => terminal.push_message(line),
+                ClusterOutput::Rows(terminal) => terminal.rows.push_message(line),
             }
         }
     }
 
-    /// Call this after the user has typed a line, because the terminal's echo has moved the cursor.
-    pub fn handle_typed_line(&mut self) {
-        if let ClusterOutput::Rows(terminal) = self {
+    /// Finds out where the rows are, before they are updated.
+    pub fn inspect_terminal(&mut self, console: &Console) {
+        let ClusterOutput::Rows(terminal) = self else { return };
+
+        // Measuring the screen takes milliseconds, so it comes first. If Enter is pressed after the check below, the
+        // update lands one line too low, and erases the command.
+        terminal.screen = Some(Screen::current());
+        if console.take_echoed_line() {
             terminal.rows.handle_typed_line();
         }
     }
@@ -128,22 +134,12 @@ pub struct TerminalOutput {
     rows: LiveRows,
     /// Skips lines that arrive faster than the terminal can show them.
     throttle: Throttle,
-    /// Whether anything was added since the last flush.
-    has_changed: bool,
+    /// The state of the screen for the next flush, if it has already been measured.
+    screen: Option<Screen>,
 }
 
 impl TerminalOutput {
-    fn push_message(&mut self, line: &str) {
-        self.rows.push_message(line);
-        self.has_changed = true;
-    }
-
     fn push_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
-        if lines.is_empty() {
-            return;
-        }
-        self.has_changed = true;
-
         let skipped_count = self.throttle.skip_excess(&mut lines, |(_, line)| line.text());
         if skipped_count > 0 {
             self.rows.push_message(&throttle::skipped_notice(skipped_count));
@@ -160,12 +156,8 @@ impl TerminalOutput {
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        if !self.has_changed {
-            return Ok(());
-        }
-        self.has_changed = false;
-
-        let screen_update = self.rows.render(Screen::current());
+        let screen = self.screen.take().unwrap_or_else(Screen::current);
+        let screen_update = self.rows.render(screen);
         self.throttle.print(&screen_update)?;
         Ok(())
     }

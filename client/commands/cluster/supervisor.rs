@@ -18,7 +18,7 @@ use super::instructions;
 use super::output::ClusterOutput;
 use crate::local_node::Process;
 use crate::log_output::feed::{Batch, FeedItem, WatchedLine};
-use crate::os::console::{self, ConsoleCommand};
+use crate::os::console::{self, Console, ConsoleCommand};
 use crate::page::note;
 use crate::page::tape::Tape;
 use crate::server::ClusterPage;
@@ -59,13 +59,6 @@ impl SupervisorEvent {
             _ => None,
         }
     }
-
-    fn is_typed_line(&self) -> bool {
-        match self {
-            SupervisorEvent::Console(command) => !matches!(command, ConsoleCommand::CtrlD | ConsoleCommand::Eof),
-            _ => false,
-        }
-    }
 }
 
 /// Returns a callback that asks the main thread to start a node. The web server calls it.
@@ -92,7 +85,7 @@ pub struct Supervisor {
     /// The sending end of the supervisor's own channel, for the output of restarted nodes.
     sender: SyncSender<SupervisorEvent>,
 
-    stdin_is_terminal: bool,
+    console: Console,
     /// False after the end of standard input. The cluster keeps running, but the user can no longer type commands.
     is_console_open: bool,
     /// Set by `quit`: the time at which to stop waiting for the nodes' remaining output.
@@ -129,21 +122,20 @@ impl Supervisor {
 
         // Call `is_terminal` before the console thread starts reading standard input. On Windows, the call blocks while
         // another thread is reading from the same pipe.
-        let stdin_is_terminal = io::stdin().is_terminal();
-        if stdin_is_terminal && in_background() {
+        if io::stdin().is_terminal() && in_background() {
             output.push_message("running in the background; use fg to type commands");
         }
         output.flush()?;
 
         let console_sender = sender.clone();
-        console::listen(move |command| console_sender.send(SupervisorEvent::Console(command)).is_ok())?;
+        let console = Console::listen(move |command| console_sender.send(SupervisorEvent::Console(command)).is_ok())?;
 
         Ok(Supervisor {
             config,
             pending_exit_count: processes.len(),
             processes,
             sender,
-            stdin_is_terminal,
+            console,
             is_console_open: true,
             quit_deadline: None,
             output,
@@ -162,24 +154,23 @@ impl Supervisor {
         loop {
             let timeout = self.time_until_quit().unwrap_or(RESTARTABLE_CHECK_INTERVAL);
             let batch = self.receive_and_print_batch(events, timeout)?;
+            self.output.inspect_terminal(&self.console);
             self.handle_batch(batch);
             self.output.flush()?;
 
             let have_all_nodes_exited = self.pending_exit_count == 0;
             if have_all_nodes_exited {
                 if self.is_quitting() {
-                    break;
+                    return Ok(());
                 }
                 self.ensure_restartable()?;
             } else if self.time_until_quit() == Some(Duration::ZERO) {
                 let seconds = QUIT_TIMEOUT.as_secs();
                 let message = format!("stopped waiting for the nodes after {seconds} s; lines may be missing");
                 self.output.push_message(&message);
-                break;
+                return self.output.flush();
             }
         }
-
-        self.output.flush()
     }
 
     fn is_quitting(&self) -> bool {
@@ -205,11 +196,6 @@ impl Supervisor {
     }
 
     fn handle_batch(&mut self, batch: Vec<SupervisorEvent>) {
-        if self.stdin_is_terminal && batch.iter().any(SupervisorEvent::is_typed_line) {
-            // The terminal has echoed the typed line, which has moved the cursor.
-            self.output.handle_typed_line();
-        }
-
         // Collect consecutive log lines, so that they can be sorted. Pass them on before any other event, so that a
         // message such as `node_3 is stopped` appears after that node's last lines.
         let mut lines = Vec::new();
@@ -294,12 +280,8 @@ impl Supervisor {
                 self.output.push_message(&message);
             }
             ConsoleCommand::Help => self.output.push_message(&self.help_text),
-            ConsoleCommand::Empty => self.output.push_message(console::HELP),
-            ConsoleCommand::Invalid(input) => {
-                self.output.push_message(&format!("invalid command {input}; {}", console::HELP));
-            }
+            ConsoleCommand::Rejected(message) => self.output.push_message(&message),
             ConsoleCommand::Quit => self.begin_quit(),
-            ConsoleCommand::CtrlD => self.output.push_message(console::CTRL_D_HELP),
             ConsoleCommand::Eof => self.is_console_open = false,
         }
     }
@@ -319,7 +301,7 @@ impl Supervisor {
     fn stop_node(&mut self, node: NodeId) -> String {
         let Some(process) = self.find_process(node) else { return self.no_such_node_message(node) };
         if !process.is_running() {
-            return format!("{node} is not running; to restart it, type start {}", node.0);
+            return console::not_running_message(node);
         }
 
         process.kill();
@@ -354,7 +336,7 @@ impl Supervisor {
     }
 
     fn no_such_node_message(&self, node: NodeId) -> String {
-        format!("no such node: {node}; expected 1 to {}", self.processes.len())
+        console::no_such_node_message(node, self.processes.len())
     }
 
     /// Closes the nodes' standard input, which makes them flush their log output and exit.

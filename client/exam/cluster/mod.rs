@@ -19,7 +19,7 @@ use crate::exam::student::network::Network;
 use crate::exam::student::output::OutputReader;
 use crate::exam::student::processes::{ProcessEvent, Processes, Python};
 use crate::exam::student::source::read_source;
-use crate::os::console::{self, ConsoleCommand};
+use crate::os::console::{self, Console, ConsoleCommand};
 use crate::os::thread::start_thread;
 use crate::server::{self, ClusterPage};
 use crate::terminal::options::Arguments;
@@ -61,7 +61,7 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     start_thread("process-events", move || report_events(event_receiver, &nodes_for_events, &printer))?;
 
     let nodes_for_console = nodes.clone();
-    console::listen(move |command| run_command(command, &nodes_for_console, &quit_sender, &help))?;
+    Console::listen(move |command| run_command(command, &nodes_for_console, &quit_sender, &help))?;
 
     // The tape is the buffer of lines that the page shows.
     monitor::run_until_quit(&nodes, &path, &page.tape, &quit_receiver)
@@ -112,16 +112,20 @@ fn run_command(command: ConsoleCommand, nodes: &StudentNodes, quit_sender: &Sync
             let is_quitting = quit_sender.send(()).is_ok();
             !is_quitting
         }
-        ConsoleCommand::CtrlD => print_message(console::CTRL_D_HELP).is_ok(),
         ConsoleCommand::Eof => false,
+        ConsoleCommand::Stop(node) | ConsoleCommand::Start(node) if !ALL_NODES.contains(&node) => {
+            print_message(&console::no_such_node_message(node, ALL_NODES.len())).is_ok()
+        }
         ConsoleCommand::Stop(node) if nodes.network.is_running(node) => {
             nodes.processes().stop(node);
             true
         }
-        ConsoleCommand::Start(node) if ALL_NODES.contains(&node) => match nodes.start(&[node]) {
+        ConsoleCommand::Stop(node) => print_message(&console::not_running_message(node)).is_ok(),
+        ConsoleCommand::Start(node) => match nodes.start(&[node]) {
             Ok(()) => true,
             Err(error) => print_message(error.message()).is_ok(),
         },
-        _ => print_message(help).is_ok(),
+        ConsoleCommand::Help => print_message(help).is_ok(),
+        ConsoleCommand::Rejected(message) => print_message(&message).is_ok(),
     }
 }

@@ -58,6 +58,26 @@ fn cluster_keeps_half_typed_command_visible() {
     terminal.wait_for_exit();
 }
 
+/// The client runs `stty` before each update. Here, the user presses Enter at exactly that moment.
+#[test]
+#[ignore = "needs python3"]
+#[cfg(target_os = "linux")] // elsewhere the update does not wait for the thread that reads the terminal
+fn command_stays_visible_if_it_is_entered_just_before_an_update() {
+    let slow_stty = r#"while [ -e "$TMPDIR/hold" ]; do touch "$TMPDIR/held"; sleep 0.01; done; stty "$@""#;
+    let dir = TempDir::new();
+    let (mut terminal, _) = start_cluster(&replace_stty(slow_stty), &dir);
+    terminal.wait_for_row(0, &[" COMMIT "]);
+
+    fs::write(dir.path().join("hold"), "").unwrap();
+    wait_until("an update begins", || dir.path().join("held").exists(), |exists| *exists);
+    terminal.type_keys("start 1\n");
+    wait_until("the echo", || terminal.raw_output(), |output| output.ends_with("start 1\r\n"));
+    fs::remove_file(dir.path().join("hold")).unwrap();
+
+    terminal.wait_for_row(0, &["-- node_1 is already running"]);
+    assert!(terminal.rows().iter().any(|row| row == "start 1"), "{:#?}", terminal.rows());
+}
+
 #[test]
 #[ignore = "needs python3"]
 fn cluster_reads_commands_after_ctrl_d() {
@@ -66,10 +86,10 @@ fn cluster_reads_commands_after_ctrl_d() {
     terminal.wait_for_row(0, &[" COMMIT "]);
 
     terminal.type_keys("\x04\x04");
-    terminal.wait_for_row(0, &["-- Ctrl-D does not stop the cluster; to stop it, type quit"]);
+    terminal.wait_for_row(0, &["-- to stop the cluster, type quit"]);
     terminal.type_keys("stop 1\n");
     terminal.wait_for_row(0, &["-- node_1 is stopped; to restart it, type start 1"]);
-    assert_eq!(terminal.raw_output().matches("Ctrl-D").count(), 1, "{:#?}", terminal.rows());
+    assert_eq!(terminal.raw_output().matches("type quit").count(), 1, "{:#?}", terminal.rows());
 
     // After text, two presses of Ctrl-D act like Enter. The text no longer counts, so it must leave the input line.
     terminal.type_keys("sta\x04\x04");
@@ -103,5 +123,5 @@ fn cluster_stops_reading_a_closed_terminal() {
         send_signal("KILL", &[pid]);
         panic!("the client still waits for commands: {crash:?}\n{log}");
     }
-    assert!(!log.contains("Ctrl-D"), "{log}");
+    assert!(!log.contains("type quit"), "{log}");
 }

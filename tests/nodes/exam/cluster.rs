@@ -174,6 +174,25 @@ fn only_a_node_that_stays_stopped_is_reported_as_exited() {
     assert_eq!(output.matches(" restarted").count(), 6, "{output}");
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn rejected_command_gets_its_reason() {
+    let mut cluster = StudentCluster::spawn(IDLE_NODE, &[]);
+    for (commands, reason) in [
+        ("stöstop 1", "invalid command \"stöstop 1\"; commands: "),
+        ("stop 2\nstop 2", "node_2 is not running; to restart it, type start 2"),
+        ("stop 4", "no such node: node_4; expected 1 to 3"),
+        ("start 5", "no such node: node_5; expected 1 to 3"),
+    ] {
+        cluster.send_command(commands);
+        cluster.wait_for_lines(1, &format!("client  | {reason}"));
+    }
+
+    cluster.send_command("help");
+    cluster.wait_for_lines(2, "client  | commands to type here: ");
+    cluster.quit();
+}
+
 /// A script may type commands without ever reading the output.
 #[test]
 #[ignore = "needs python3"]
@@ -215,7 +234,8 @@ fn commands_are_read_after_ctrl_d() {
     let mut terminal = Terminal::start(&arguments);
 
     terminal.type_keys("\x04");
-    terminal.wait_for_row(0, &["client  | Ctrl-D does not stop the cluster; to stop it, type quit"]);
+    terminal.wait_for_row(0, &["client  | to stop the cluster, type quit"]);
+    assert!(terminal.raw_output().contains("\x1b[K"), "the ^D that macOS echoes must be erased");
     terminal.type_keys("quit\n");
     terminal.wait_for_exit();
 }
