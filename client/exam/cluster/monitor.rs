@@ -7,6 +7,7 @@
 use std::path::Path;
 use std::sync::mpsc::Receiver;
 
+use super::printer::print_violation;
 use super::student_nodes::{PAGE_UPDATE_INTERVAL, StudentNodes};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::network::Network;
@@ -15,7 +16,7 @@ use crate::exam::student::rules::Violation;
 use crate::exam::student::source::read_source;
 use crate::json::Json;
 use crate::page::tape::Tape;
-use crate::terminal::output::{Failure, print};
+use crate::terminal::output::Failure;
 
 /// The number of page updates between two checks for violations.
 const PAGE_UPDATES_PER_RULE_CHECK: u32 = 20;
@@ -109,8 +110,7 @@ impl Monitor {
             return Ok(());
         }
 
-        let rule = violation.rule.replace('\n', "\nclient  | ");
-        print(&format!("client  | ✗ {}\nclient  |   {rule}\n", violation.message))?;
+        print_violation(&format!("✗ {}\n  {}", violation.message, violation.rule))?;
 
         let page_json = self.page_writer.violation_json(&violation);
         self.reported_violations.push(ReportedViolation { found_at: now, message: violation.message, page_json });

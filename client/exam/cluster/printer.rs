@@ -4,13 +4,23 @@
 //! client  | node_1 restarted with the current version of the file
 //! node_1  | node 1 runs, a follower in term 0
 //! ```
+//!
+//! On a terminal, the lines are inserted above the command that the user is typing.
 
+use std::sync::Mutex;
 use std::sync::mpsc::SyncSender;
+use std::time::{Duration, Instant};
 
+use raft_lab::text::{escape_controls, unpoisoned};
 use raft_lab::types::NodeId;
 
-use crate::terminal::output::{Failure, print, print_raw, repeat_on_terminal};
+use crate::terminal::bottom_rows::{BottomRows, Row};
+use crate::terminal::output::{Failure, print_raw, repeat_on_terminal};
 use crate::terminal::palette;
+use crate::terminal::screen::Screen;
+
+/// Measuring the screen takes milliseconds. Doing it for each line would slow down a node that prints many lines.
+const MAX_SCREEN_AGE: Duration = Duration::from_millis(100);
 
 /// Prints from any thread. If printing fails, for example on a closed pipe, it makes the client quit.
 #[derive(Clone)]
@@ -27,7 +37,7 @@ impl Printer {
             prefix = palette::paint(node, &prefix);
         }
 
-        let result = print_raw(&format!("{prefix} {line}\n"));
+        let result = print_row(Row { plain: format!("{node}  | {line}\n"), painted: format!("{prefix} {line}\n") });
         self.quit_after_failure(result);
     }
 
@@ -48,7 +58,35 @@ impl Printer {
 /// Prints a message from the client, which may have several lines. If only standard error is a terminal, the message
 /// appears there too.
 pub fn print_message(message: &str) -> Result<(), Failure> {
-    let text: String = message.lines().map(|line| format!("client  | {line}\n")).collect();
+    let text = prefix_lines(message);
     repeat_on_terminal(&text);
-    print(&text)
+    print_row(Row::without_colors(text))
+}
+
+/// Like [`print_message`], but only on standard output.
+pub fn print_violation(message: &str) -> Result<(), Failure> {
+    print_row(Row::without_colors(prefix_lines(message)))
+}
+
+fn prefix_lines(message: &str) -> String {
+    escape_controls(message).lines().map(|line| format!("client  | {line}\n")).collect()
+}
+
+fn print_row(row: Row) -> Result<(), Failure> {
+    print_raw(&BottomRows::with_input().update(&[row], &[], recent_screen()))
+}
+
+fn recent_screen() -> Screen {
+    static LAST: Mutex<Option<(Instant, Screen)>> = Mutex::new(None);
+
+    let mut last = unpoisoned(LAST.lock());
+    if let Some((measured_at, screen)) = *last
+        && measured_at.elapsed() < MAX_SCREEN_AGE
+    {
+        return screen;
+    }
+
+    let screen = Screen::current();
+    *last = Some((Instant::now(), screen));
+    screen
 }

@@ -240,6 +240,29 @@ fn commands_are_read_after_ctrl_d() {
     terminal.wait_for_exit();
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn half_typed_command_stays_below_the_output() {
+    let dir = TempDir::new();
+    let file = dir.path().join("node_JaneDoe.py");
+    fs::write(&file, IDLE_NODE).unwrap();
+    let arguments = ["cluster", "--http-base", &free_port().to_string(), file.to_str().unwrap()];
+    let setup = "stty cols 80 rows 24; until [ -e typed ]; do sleep 0.05; done";
+    let mut terminal = Terminal::start_with_setup(setup, &arguments);
+
+    // Type before the client starts, so that the echo cannot appear in the middle of an update of the screen.
+    terminal.type_keys("qu");
+    terminal.wait_for_row(0, &["qu"]);
+    fs::write(terminal.dir.path().join("typed"), "").unwrap();
+    terminal.wait_until("the typed text below the nodes' lines", |rows| {
+        let line_count = rows.iter().filter(|row| row.starts_with("node_") && row.ends_with("| idles")).count();
+        (line_count == 3 && rows[rows.len() - 1] == "qu").then_some(())
+    });
+
+    terminal.type_keys("it\n");
+    terminal.wait_for_exit();
+}
+
 /// Tests two exceptions: one from calling a stopped node, and one from a call with too many arguments. The traceback in
 /// the terminal must show the student's code, but no frames from Python's standard library.
 #[test]
