@@ -72,6 +72,12 @@ impl ClusterOutput {
         }
     }
 
+    pub fn remove_footer(&mut self) {
+        if let ClusterOutput::Rows(terminal) = self {
+            terminal.rows.remove_footer();
+        }
+    }
+
     /// Finds out where the rows are, before they are updated.
     pub fn inspect_terminal(&mut self, console: &Console) {
         let ClusterOutput::Rows(terminal) = self else { return };

@@ -342,6 +342,7 @@ impl Supervisor {
     /// Closes the nodes' standard input, which makes them flush their log output and exit.
     fn begin_quit(&mut self) {
         self.quit_deadline = Some(Instant::now() + QUIT_TIMEOUT);
+        self.output.remove_footer();
         for process in &mut self.processes {
             process.close_stdin();
         }

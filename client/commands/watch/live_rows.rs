@@ -68,6 +68,10 @@ impl LiveRows {
         self.row_builder.push_text_row(WatchRow::Message(message.to_string()));
     }
 
+    pub fn remove_footer(&mut self) {
+        self.footer = None;
+    }
+
     /// Turns the open groups into finished rows, which are never redrawn. Call this before printing to standard error.
     pub fn finish_groups(&mut self) {
         self.row_builder.finish_groups();

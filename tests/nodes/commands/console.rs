@@ -53,9 +53,11 @@ fn cluster_keeps_half_typed_command_visible() {
     });
     terminal.type_keys("p 1\n");
     terminal.wait_for_row(0, &["-- node_1 is stopped"]);
+    terminal.wait_until("the footer", |rows| rows[rows.len() - 1].starts_with("-- page: ").then_some(()));
 
     terminal.type_keys("quit\n");
     terminal.wait_for_exit();
+    terminal.wait_until("no footer after quit", |rows| (rows[rows.len() - 1] == "quit").then_some(()));
 }
 
 /// The client runs `stty` before each update. Here, the user presses Enter at exactly that moment.
