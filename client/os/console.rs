@@ -26,8 +26,8 @@ pub enum ConsoleCommand {
     Start(NodeId),
     Help,
     Quit,
-    /// The input is not a command. Contains the message for the user.
-    Rejected(String),
+    /// Any other line, or Ctrl-D. Contains the answer for the user.
+    NotACommand(String),
     /// No more commands can follow, because the input has ended, the terminal was closed, or a read has failed.
     Eof,
 }
@@ -100,7 +100,7 @@ fn read_commands(mut source: impl BufRead, has_echoed_line: &AtomicBool, on_comm
                 thread::sleep(POLL_INTERVAL);
                 continue;
             }
-            Input::EofKey => ConsoleCommand::Rejected("to stop the cluster, type quit".to_string()),
+            Input::EofKey => ConsoleCommand::NotACommand("to stop the cluster, type quit".to_string()),
             Input::Eof => ConsoleCommand::Eof,
         };
         was_eof_key = is_eof_key;
@@ -150,14 +150,14 @@ fn tidy_input_line(line: &[u8]) {
 fn parse_command(line: &str) -> ConsoleCommand {
     let words: Vec<&str> = line.split_whitespace().collect();
     let command = match words[..] {
-        [] => Some(ConsoleCommand::Rejected(COMMANDS.to_string())),
+        [] => Some(ConsoleCommand::NotACommand(COMMANDS.to_string())),
         ["help" | "?"] => Some(ConsoleCommand::Help),
         ["quit" | "exit"] => Some(ConsoleCommand::Quit),
         ["stop" | "kill", node] => named_node(node).map(ConsoleCommand::Stop),
         ["start", node] => named_node(node).map(ConsoleCommand::Start),
         _ => None,
     };
-    command.unwrap_or_else(|| ConsoleCommand::Rejected(format!("invalid command {:?}; {COMMANDS}", line.trim_end())))
+    command.unwrap_or_else(|| ConsoleCommand::NotACommand(format!("invalid command {:?}; {COMMANDS}", line.trim_end())))
 }
 
 #[cfg(test)]
@@ -169,10 +169,10 @@ mod tests {
         assert_eq!(parse_command("stop 3\n"), ConsoleCommand::Stop(NodeId(3)));
         assert_eq!(parse_command("  start node_1 "), ConsoleCommand::Start(NodeId(1)));
         assert_eq!(parse_command("quit"), ConsoleCommand::Quit);
-        assert_eq!(parse_command("\n"), ConsoleCommand::Rejected(COMMANDS.to_string()));
+        assert_eq!(parse_command("\n"), ConsoleCommand::NotACommand(COMMANDS.to_string()));
         for line in ["stop", "stop ü"] {
             let message = format!("invalid command \"{line}\"; {COMMANDS}");
-            assert_eq!(parse_command(&format!("{line}\n")), ConsoleCommand::Rejected(message));
+            assert_eq!(parse_command(&format!("{line}\n")), ConsoleCommand::NotACommand(message));
         }
     }
 }

@@ -17,15 +17,15 @@ pub const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a [`Poller`] waits at most. The reading thread may itself be waiting for the poller's thread.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Asks for a read at once. Dropping the request answers it.
+/// Asks for a read at once. The answer is sent through it.
 type PollRequest = Sender<()>;
 
 pub struct ForegroundTerminal {
     device: File,
     poller: Poller,
     requests: Receiver<PollRequest>,
-    /// The request to answer once the terminal has no more input.
-    open_request: Option<PollRequest>,
+    /// The requests to answer once the terminal has no more input.
+    open_requests: Vec<PollRequest>,
 }
 
 impl ForegroundTerminal {
@@ -37,11 +37,18 @@ impl ForegroundTerminal {
 
         let device = open_without_blocking().ok()?;
         let (sender, requests) = channel();
-        Some(ForegroundTerminal { device, poller: Poller(sender), requests, open_request: None })
+        Some(ForegroundTerminal { device, poller: Poller(sender), requests, open_requests: Vec::new() })
     }
 
     pub fn poller(&self) -> Poller {
         self.poller.clone()
+    }
+
+    fn answer_requests(&mut self) {
+        for request in self.open_requests.drain(..) {
+            // An error means that the poller has stopped waiting.
+            let _ = request.send(());
+        }
     }
 }
 
@@ -62,16 +69,21 @@ impl Read for ForegroundTerminal {
     /// Waits until the program is in the foreground and the terminal has input.
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         loop {
-            if !in_background() {
-                match self.device.read(bytes) {
-                    // Nothing has been typed yet.
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                    result => return result,
+            self.open_requests.extend(self.requests.try_iter());
+            let result = if in_background() { Err(ErrorKind::WouldBlock.into()) } else { self.device.read(bytes) };
+
+            match result {
+                // Nothing more has been typed.
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.answer_requests(),
+                // A series of Ctrl-D may never end, so a poller must not wait for that.
+                Ok(0) => {
+                    self.answer_requests();
+                    return Ok(0);
                 }
+                result => return result,
             }
 
-            drop(self.open_request.take());
-            self.open_request = self.requests.recv_timeout(POLL_INTERVAL).ok();
+            self.open_requests.extend(self.requests.recv_timeout(POLL_INTERVAL));
         }
     }
 }
@@ -84,7 +96,7 @@ impl Poller {
     /// Returns when the reading thread has handled all lines that the user has entered so far.
     pub fn poll_now(&self) {
         let (request, answer) = channel();
-        // If the reading thread has exited, the request is dropped at once.
+        // If the reading thread has exited, the request is dropped, which ends the wait at once.
         let _ = self.0.send(request);
         let _ = answer.recv_timeout(POLL_TIMEOUT);
     }

@@ -11,7 +11,8 @@
 //! only the screen, and not the command that the program reads:
 //!
 //! - The typed text must fit on one line.
-//! - If a key is pressed in the middle of an update, its echo can appear in the wrong place.
+//! - If a key is pressed in the middle of an update, its echo can appear in the wrong place. If that key is Enter,
+//!   the update can erase the command.
 //!
 //! This module never changes a terminal mode, so there is nothing to restore if the program is killed.
 

@@ -96,6 +96,14 @@ fn wide_characters_do_not_overwrite_typed_text() {
 }
 
 #[test]
+fn narrow_symbols_leave_no_empty_line() {
+    let row = "┌──✓─✗──┐█●";
+    let mut session = Session::with_typed_text(11, 5);
+    session.update(&[row], &["footer"]);
+    assert_eq!(session.terminal.rows(), ["first", row, "footer", "sta"]);
+}
+
+#[test]
 fn row_with_several_lines_is_inserted_whole() {
     let mut session = Session::with_typed_text(20, 3);
     session.update(&["one\n  two"], &["footer"]);

@@ -154,7 +154,9 @@ pub fn max_line_count(line: &str, screen_width: usize) -> usize {
 fn max_char_width(c: char) -> usize {
     match c {
         '\t' => 8,
-        // From here on, narrow symbols such as ✓ are mixed with wide emoji such as ✅.
+        // Box drawing, blocks and shapes, with which programs print tables.
+        '\u{2500}'..='\u{25fc}' | '✓' | '✗' => 1,
+        // From here on, narrow symbols such as ☆ are mixed with wide emoji such as ✅.
         '\u{2300}'.. => 2,
         _ => char_display_width(c),
     }

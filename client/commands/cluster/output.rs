@@ -36,7 +36,7 @@ impl ClusterOutput {
         // If the nodes cannot keep the full lines, the terminal is the only place for them.
         if width::is_interactive() && config.run.is_some() {
             let rows = LiveRows::with_input(config.colors, footer);
-            ClusterOutput::Rows(Box::new(TerminalOutput { rows, throttle: Throttle::default(), screen: None }))
+            ClusterOutput::Rows(Box::new(TerminalOutput { rows, throttle: Throttle::default(), pending: Vec::new() }))
         } else {
             let colors = config.colors;
             ClusterOutput::FullLines(FullLines { text: String::new(), colors, shows_marks: config.shows_marks })
@@ -67,7 +67,7 @@ impl ClusterOutput {
         for line in escape_controls(message).lines() {
             match self {
                 ClusterOutput::FullLines(full_lines) => full_lines.push_message(line),
-                ClusterOutput::Rows(terminal) => terminal.rows.push_message(line),
+                ClusterOutput::Rows(terminal) => terminal.push_message(line.to_string()),
             }
         }
     }
@@ -78,22 +78,10 @@ impl ClusterOutput {
         }
     }
 
-    /// Finds out where the rows are, before they are updated.
-    pub fn inspect_terminal(&mut self, console: &Console) {
-        let ClusterOutput::Rows(terminal) = self else { return };
-
-        // Measuring the screen takes milliseconds, so it comes first. If Enter is pressed after the check below, the
-        // update lands one line too low, and erases the command.
-        terminal.screen = Some(Screen::current());
-        if console.take_echoed_line() {
-            terminal.rows.handle_typed_line();
-        }
-    }
-
-    pub fn flush(&mut self) -> Result<(), Failure> {
+    pub fn flush(&mut self, console: &Console) -> Result<(), Failure> {
         match self {
             ClusterOutput::FullLines(full_lines) => full_lines.flush(),
-            ClusterOutput::Rows(terminal) => terminal.flush(),
+            ClusterOutput::Rows(terminal) => terminal.flush(console),
         }
     }
 }
@@ -140,31 +128,55 @@ pub struct TerminalOutput {
     rows: LiveRows,
     /// Skips lines that arrive faster than the terminal can show them.
     throttle: Throttle,
-    /// The state of the screen for the next flush, if it has already been measured.
-    screen: Option<Screen>,
+    /// What was added since the last flush.
+    pending: Vec<PendingRow>,
+}
+
+enum PendingRow {
+    LogLine(WatchedLine),
+    Message(String),
 }
 
 impl TerminalOutput {
+    fn push_message(&mut self, message: String) {
+        self.pending.push(PendingRow::Message(message));
+    }
+
     fn push_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
         let skipped_count = self.throttle.skip_excess(&mut lines, |(_, line)| line.text());
         if skipped_count > 0 {
-            self.rows.push_message(&throttle::skipped_notice(skipped_count));
+            self.push_message(throttle::skipped_notice(skipped_count));
         }
 
         for (node, line) in lines {
             if line.event().is_some() {
-                self.rows.push(&line);
+                self.pending.push(PendingRow::LogLine(line));
             } else {
                 // The line could not be parsed, so it has no condensed form.
-                self.rows.push_message(&format!("{node}: {}", line.text()));
+                self.push_message(format!("{node}: {}", line.text()));
             }
         }
     }
 
-    fn flush(&mut self) -> Result<(), Failure> {
-        let screen = self.screen.take().unwrap_or_else(Screen::current);
-        let screen_update = self.rows.render(screen);
-        self.throttle.print(&screen_update)?;
+    fn flush(&mut self, console: &Console) -> Result<(), Failure> {
+        if self.pending.is_empty() {
+            return Ok(());
+        }
+
+        // Measuring the screen takes milliseconds, so it comes first. If Enter is pressed after the check below, the
+        // update lands one line too low, and erases the command.
+        let screen = Screen::current();
+        if console.take_echoed_line() {
+            self.rows.handle_typed_line();
+        }
+
+        for row in self.pending.drain(..) {
+            match row {
+                PendingRow::LogLine(line) => self.rows.push(&line),
+                PendingRow::Message(message) => self.rows.push_message(&message),
+            }
+        }
+        self.throttle.print(&self.rows.render(screen))?;
         Ok(())
     }
 }

@@ -125,10 +125,10 @@ impl Supervisor {
         if io::stdin().is_terminal() && in_background() {
             output.push_message("running in the background; use fg to type commands");
         }
-        output.flush()?;
 
         let console_sender = sender.clone();
         let console = Console::listen(move |command| console_sender.send(SupervisorEvent::Console(command)).is_ok())?;
+        output.flush(&console)?;
 
         Ok(Supervisor {
             config,
@@ -154,9 +154,8 @@ impl Supervisor {
         loop {
             let timeout = self.time_until_quit().unwrap_or(RESTARTABLE_CHECK_INTERVAL);
             let batch = self.receive_and_print_batch(events, timeout)?;
-            self.output.inspect_terminal(&self.console);
             self.handle_batch(batch);
-            self.output.flush()?;
+            self.output.flush(&self.console)?;
 
             let have_all_nodes_exited = self.pending_exit_count == 0;
             if have_all_nodes_exited {
@@ -168,7 +167,7 @@ impl Supervisor {
                 let seconds = QUIT_TIMEOUT.as_secs();
                 let message = format!("stopped waiting for the nodes after {seconds} s; lines may be missing");
                 self.output.push_message(&message);
-                return self.output.flush();
+                return self.output.flush(&self.console);
             }
         }
     }
@@ -280,7 +279,7 @@ impl Supervisor {
                 self.output.push_message(&message);
             }
             ConsoleCommand::Help => self.output.push_message(&self.help_text),
-            ConsoleCommand::Rejected(message) => self.output.push_message(&message),
+            ConsoleCommand::NotACommand(message) => self.output.push_message(&message),
             ConsoleCommand::Quit => self.begin_quit(),
             ConsoleCommand::Eof => self.is_console_open = false,
         }

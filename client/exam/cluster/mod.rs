@@ -126,6 +126,6 @@ fn run_command(command: ConsoleCommand, nodes: &StudentNodes, quit_sender: &Sync
             Err(error) => print_message(error.message()).is_ok(),
         },
         ConsoleCommand::Help => print_message(help).is_ok(),
-        ConsoleCommand::Rejected(message) => print_message(&message).is_ok(),
+        ConsoleCommand::NotACommand(message) => print_message(&message).is_ok(),
     }
 }

@@ -67,10 +67,12 @@ fn cluster_keeps_half_typed_command_visible() {
 fn command_stays_visible_if_it_is_entered_just_before_an_update() {
     let slow_stty = r#"while [ -e "$TMPDIR/hold" ]; do touch "$TMPDIR/held"; sleep 0.01; done; stty "$@""#;
     let dir = TempDir::new();
-    let (mut terminal, _) = start_cluster(&replace_stty(slow_stty), &dir);
+    let (mut terminal, address) = start_cluster(&replace_stty(slow_stty), &dir);
     terminal.wait_for_row(0, &[" COMMIT "]);
 
     fs::write(dir.path().join("hold"), "").unwrap();
+    let append = clean_command(binary_path("client")).args(["--cluster", &address, "append", "héllo"]).output();
+    assert!(append.unwrap().status.success());
     wait_until("an update begins", || dir.path().join("held").exists(), |exists| *exists);
     terminal.type_keys("start 1\n");
     wait_until("the echo", || terminal.raw_output(), |output| output.ends_with("start 1\r\n"));
