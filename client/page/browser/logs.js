@@ -224,7 +224,11 @@
           return make('td', 'most', sure.length ? entries.copies(state, { i, t: 0 }, sure, '≥') : '');
         }
         const [holders, t] = cells.map((cell) => [entries.holdersOf(state, { ...cell, i }), cell.t]).sort((a, b) => b[0].length - a[0].length)[0];
-        return make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', entries.copies(state, { i, t }, holders, '≥'));
+        const count = make('td', fold.isCommitted(state, i, t) ? 'most' : 'few', entries.copies(state, { i, t }, holders, '≥'));
+        // If the logs conflict here, a story says which of the entries is counted.
+        const hasConflict = state.nodes.some((node) => fold.cell(node, i) && fold.cell(node, i).t !== t);
+        if (hasConflict) count.dataset.entry = `${i}@${t}`;
+        return count;
       }));
       const lost = columns.map((i) => state.fates.findLast((fate) => fate.line && fate.i === i));
       if (lost.some(Boolean)) {
