@@ -83,7 +83,7 @@ fn fields(body: &Body, variables: &[Variable]) -> Vec<(&'static str, String)> {
             fields.push(("because", reason));
 
             if let Conflict::Term(first) = conflict
-                && variables.contains(&Variable::NextIndex)
+                && variables.contains(&Variable::Hint)
             {
                 fields.push(("hint", format!("my entries of term {} begin at index {}", first.term, first.index)));
             }

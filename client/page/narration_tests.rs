@@ -21,30 +21,37 @@ fn stop(name: &str, words: &str) -> String {
 #[test]
 fn stops_show_what_their_sentences_are_about() {
     for (name, words, expected) in [
-        ("log-repair", "restart 3", "prevLogIndex@prevLogTerm,value:3@3},{name:entries,value:[]}],state:in flight"),
-        ("log-repair", "never 3: TRUNCATE", "from:[3],to:[1],symbol:✗,kind:AppendEntries reply,term:3"),
-        (
-            "log-repair",
-            "never 3: TRUNCATE",
-            "value:I lack 3@3},{name:hint,value:my entries of term 2 begin at index 2}",
-        ),
-        ("log-repair", "its messages are lost", "request:append x,state:failed,answer:no answer"),
+        ("conflicting-entries", "tests that guess", "value:2@2},{name:entries,value:[3@3 no-op]}],state:in flight"),
+        ("conflicting-entries", "never 3: TRUNCATE", "from:[3],to:[2],symbol:✗,kind:AppendEntries reply,term:3"),
+        ("conflicting-entries", "never 3: TRUNCATE", "value:I lack 2@2}],state:in flight"),
+        ("conflicting-entries", "never 1 2: APPEND", "request:append SET 5,state:failed,answer:no answer"),
+        ("log-repair", "never 3: TRUNCATE", "{name:hint,value:my entries of term 2 begin at index 2}"),
+        ("older-entry", "see 3: t5 VOTE denied", "{name:because,value:my log ends at 3@4}"),
+        ("older-entry", "see 3: t4 VOTE granted", "{name:lastLogIndex@lastLogTerm,value:2@2}],state:delivered"),
         ("denied-vote", "denies the vote", "{name:lastLogIndex@lastLogTerm,value:1@1}],state:delivered"),
         ("denied-vote", "denies the vote", "{name:because,value:my log ends at 2@1}"),
         ("split-vote", "was denied", "from:[1,2],to:[3],symbol:✗"),
         ("split-vote", "was denied", "{name:because,value:I have voted for myself}"),
-        ("stale-leader", "The read waits", "from:[1],to:[2,3],symbol:→"),
-        ("stale-leader", "The read waits", "state:lost"),
-        ("stale-leader", "The read waits", "request:read,state:waiting"),
+        ("cut-off-leader", "never client: read", "from:[1],to:[2,3],symbol:→"),
+        ("cut-off-leader", "never client: read", "state:lost"),
+        ("cut-off-leader", "never client: read", "request:read,state:waiting"),
         (
-            "stale-leader",
+            "cut-off-leader",
             "see client: read",
             "request:read,state:failed,answer:error when node_1 stepped down: no leader",
         ),
+        ("cut-off-leader", "never 2 3: t2 HEARTBEAT", "from:[2,3],to:[1],symbol:✗,kind:AppendEntries reply,term:2"),
+        ("pre-vote", "never t2 CANDIDATE", "{name:because,value:node_1 leads}],state:delivered"),
+        (
+            "pre-vote",
+            "never client: read",
+            "symbol:✓,kind:AppendEntries reply,term:1,fields:[{name:success,value:true}],state:lost",
+        ),
+        ("pre-vote", "see client: read", "request:read,state:failed,answer:error when node_1 stepped down"),
         // These steps have more than six rows, and the message is among the last.
         ("install-snapshot", "has sent its snapshot", "kind:InstallSnapshot,"),
-        ("dead-leader", "never t3 LEADER", "value:[4@2 ADD 2]"),
-        ("dead-leader", "never t3 LEADER", "{name:because,value:my log is too short}"),
+        ("leader-crash", "never t3 LEADER", "value:[4@2 ADD 2]"),
+        ("leader-crash", "never t3 LEADER", "{name:because,value:my log is too short}"),
         ("wrong-5", "has overwritten", "to:[3],symbol:+"),
         ("figure7", "node_2 lacks", "value:[3@3 SET 5]}],state:lost"),
     ] {
@@ -109,10 +116,25 @@ fn only_an_unmodified_built_in_story_has_a_narration() {
 }
 
 #[test]
-fn learning_path_says_what_the_paper_lacks() {
-    let path = Vec::from_iter(LEARNING_PATH.iter().flat_map(|name| sentences(text_of(name))));
-    for addition in ["pre-vote", "check-quorum", "resets nextIndex"] {
-        let first_use = path.iter().find(|sentence| sentence.contains(addition)).expect(addition);
-        assert!(first_use.contains(" add") && first_use.contains("paper"), "{first_use}");
+fn only_the_last_lesson_has_pre_vote_and_check_quorum() {
+    let [lessons @ .., last_lesson] = LEARNING_PATH.map(text_of);
+    for lesson in lessons {
+        assert!(lesson.contains("\nlab 3 pre-vote=off\n"), "{lesson}");
+        for sentence in sentences(lesson).map(str::to_lowercase) {
+            assert!(!sentence.contains("pre-") && !sentence.contains("check-quorum"), "{sentence}");
+        }
     }
+
+    let title = last_lesson.lines().next().unwrap();
+    assert!(title.contains("paper") && title.contains("PRE_VOTE=on"), "{title}");
+}
+
+/// raft-lab also resets nextIndex when a follower reconnects. The paper does not, so that must not cause the rejection.
+#[test]
+fn election_causes_the_rejection_in_the_lesson_on_repair() {
+    let (before_rejection, _) = text_of("conflicting-entries").split_once("\nnever 3: TRUNCATE\n").unwrap();
+    let lines = raft_lab::play::story(before_rejection).lines;
+
+    let last_line_with = |words| lines.iter().rposition(|line| line.text.contains(words)).expect(words);
+    assert!(last_line_with(" connected") < last_line_with("candidate -> leader"));
 }

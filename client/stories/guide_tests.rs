@@ -95,8 +95,8 @@ fn quoted_lines_are_printed_in_this_order() {
     assert!(checked_count >= 15, "only {checked_count} lines found");
 }
 
-/// A row such as ` node_3  | 1@1 | 2@2 |` shows a node's log at the story's question. In these stories, no node has
-/// deleted an entry by then.
+/// A row such as ` node_3  | 1@1 | 2@2 |` shows a node's log at the story's last question. In these stories, no node
+/// has deleted an entry by then.
 #[test]
 fn diagrams_show_the_logs_at_the_question() {
     let mut checked_count = 0;
@@ -105,7 +105,7 @@ fn diagrams_show_the_logs_at_the_question() {
             let cells = Vec::from_iter(row.split('|').map(str::trim));
             let [node, entries @ .., _remark] = &cells[..] else { panic!("no entries: {row}") };
 
-            let (before_question, _) = story.split_once("\n? ").expect("the story has no question");
+            let (before_question, _) = story.rsplit_once("\n? ").expect("the story has no question");
             assert_eq!(appended_entries(before_question, node), entries, "the log of {node} in #{fragment}");
             checked_count += 1;
         }

@@ -21,7 +21,7 @@
 
     // The levels come after the guide's last story.
     const later = ready.slice(ready.indexOf(story) + 1).filter(({ name }) => !path.includes(name));
-    return { next: later.find((other) => (story.section ? other.section : other.group !== 'empty')) ?? levels[0] };
+    return { next: later.find((other) => (story.section ? other.section : other.group === 'story')) ?? levels[0] };
   }
 
   /**

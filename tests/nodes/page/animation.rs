@@ -43,18 +43,19 @@ pub fn assert_messages_fly_when_delivered(browser: &Browser) {
     assert_eq!(pictures_up_to_next_stop(browser), ["FFF []", "CFF []", "CFF [??]"]);
     go_to_stop(browser, "It sends the message RequestVote");
     assert_eq!(pictures_up_to_next_stop(browser), ["CFF [??]", "CFF [] 1?2 1?3", "CFF []", "CFF [✓✓]"]);
+    go_to_stop(browser, &sentence_before("basics", "deliver 2->1 3->1"));
     assert_eq!(pictures_up_to_next_stop(browser), ["CFF [✓✓]", "CFF [] 2✓1 3✓1", "CFF []", "LFF []", "LFF [++]"]);
 
     // These messages cause no log line that names their sender's line.
     go_to_stop(browser, &sentence_after("basics", "timer 1"));
     assert_eq!(pictures_up_to_next_stop(browser), ["LFF [♥♥]", "LFF [] 1♥2 1♥3", "LFF []"]);
-    open_lesson(browser, "log-repair");
-    go_to_stop(browser, &sentence_before("log-repair", "deliver 3->1"));
-    assert_eq!(pictures_up_to_next_stop(browser), ["LFF [✗]", "LFF [] 3✗1", "LFF [+]"]);
+    open_lesson(browser, "conflicting-entries");
+    go_to_stop(browser, &sentence_after("conflicting-entries", "never 3: TRUNCATE"));
+    assert_eq!(pictures_up_to_next_stop(browser), ["×LF [✗]", "×LF [] 3✗2", "×LF [+]"]);
 
     // node_1 gets this entry only after its restart.
-    open_lesson(browser, "dead-leader");
-    go_to_stop(browser, &sentence_before("dead-leader", "append 2 \"ADD 2\""));
+    open_lesson(browser, "leader-crash");
+    go_to_stop(browser, &sentence_before("leader-crash", "append 2 \"ADD 2\""));
     let pictures = pictures_up_to_next_stop(browser).join(", ");
     assert!(pictures.contains("×LF [] 2+3") && !pictures.contains('1'), "{pictures}");
 

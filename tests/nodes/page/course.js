@@ -45,6 +45,7 @@ Page.describeStop = async () => {
     `columns: ${texts('#logs th[title]')}`,
     `bars: ${bars.map((cell) => cell.cellIndex)}`,
     `stored on: ${texts('td.most, td.few')}`,
+    `counted entries: ${shown('td[data-entry]').map((cell) => getComputedStyle(cell, '::before').content).join(' ')}`,
     `messages: ${texts('#traffic li')}`,
     `clients: ${texts('.client')}`,
     texts('#verdict.bad b'),

@@ -6,33 +6,43 @@ use super::stops::sentence_after;
 use super::*;
 use crate::common::manual;
 
-const LESSONS: [&str; 6] = ["basics", "dead-leader", "split-vote", "denied-vote", "log-repair", "stale-leader"];
+const LESSONS: [&str; 8] = [
+    "basics",
+    "leader-crash",
+    "split-vote",
+    "denied-vote",
+    "conflicting-entries",
+    "older-entry",
+    "cut-off-leader",
+    "pre-vote",
+];
 
 /// A lesson, one of its commands or claims, and what the picture must show at the next stop, as course.js describes it.
-const LESSON_STOPS: [(&str, &str, &str); 14] = [
+const LESSON_STOPS: [(&str, &str, &str); 15] = [
     ("basics", "deliver 2->1", "columns: voted For commit Index; bars: ;"),
     ("basics", "deliver 2->1", "clients: client of node_1 append \"SET 5\" answer: ok 2@1;"),
-    ("split-vote", "never t1 LEADER", "Lesson 3 of 6;"),
+    ("split-vote", "never t1 LEADER", "Lesson 3 of 8;"),
     (
         "denied-vote",
         "deliver 3->2",
         "node_2 to node_3 ✗ RequestVote reply term 2 voteGranted false because my log ends at 2@1",
     ),
-    // node_3 is down, and has a bar too.
-    ("log-repair", "append 1 \"SET 5\"", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
-    ("log-repair", "restart 3", "nextIndex: – 4 4; columns: next Index; bars: 3,3;"),
+    // node_1 is down, and has a bar too.
+    ("conflicting-entries", "see 2: t3 LEADER STATE", "nextIndex: 3 – 3; columns: next Index; bars: 3,3;"),
     (
-        "log-repair",
-        "restart 3",
-        "node_1 to node_3 → AppendEntries term 3 prevLogIndex@prevLogTerm 3@3 entries [] in flight;",
+        "conflicting-entries",
+        "see 2: t3 LEADER STATE",
+        "node_2 to node_3 + AppendEntries term 3 prevLogIndex@prevLogTerm 2@2 entries [3@3 no-op] in flight;",
     ),
-    ("log-repair", "never 3: TRUNCATE", "in flight: ✗; votedFor: ; nextIndex: – 4 4; columns: next Index;"),
-    ("log-repair", "never 3: TRUNCATE", "success false because I lack 3@3"),
-    ("log-repair", "deliver 3->1", "nextIndex: – 4 2; columns: next Index; bars: 3,2;"),
-    ("stale-leader", "read 1", "entries [] leaderCommit 1 lost;"),
-    ("stale-leader", "read 1", "client of node_1 read waiting…;"),
-    ("stale-leader", "heal", "client of node_1 read error when node_1 stepped down: no leader;"),
-    ("stale-leader", "heal", "client of node_1 append \"at the old leader\" error when node_1 stepped down: unknown"),
+    ("conflicting-entries", "never 3: TRUNCATE", "in flight: ✗; votedFor: ; nextIndex: 3 – 3; columns: next Index;"),
+    ("conflicting-entries", "never 3: TRUNCATE", "success false because I lack 2@2"),
+    ("conflicting-entries", "deliver 3->2", "nextIndex: 3 – 2; columns: next Index; bars: 3,2;"),
+    ("older-entry", "never 3: APPEND 3@3", "stored on: 3 of 3 2 of 3 1 of 3; counted entries: \"2@1: \";"),
+    ("cut-off-leader", "read 1", "entries [] leaderCommit 1 lost;"),
+    ("cut-off-leader", "read 1", "client of node_1 read waiting…;"),
+    ("cut-off-leader", "deliver *->1", "client of node_1 read error when node_1 stepped down: no leader;"),
+    ("cut-off-leader", "deliver *->1", "client of node_1 append \"SET 5\" error when node_1 stepped down: unknown"),
+    ("pre-vote", "never t2 CANDIDATE", "nodes: L t1 F t1 P t1;"),
 ];
 
 /// A part of a stop's text, and what the picture must show at that stop.
@@ -229,9 +239,9 @@ fn controls_bring_back_the_events_and_the_steps_by_line() {
         .run_script("Page.run.lookAt(Page.run.tape.lines.find(line => line.kind === 'voteSelf' && line.term === 2))");
     browser.wait_until("/PreVote reply\\s+term 1/.test(traffic.innerText)");
 
-    browser.run_script("location.hash = '#stale-leader'");
-    wait_for_story(&browser, "stale-leader");
-    browser.press_keys(&RIGHT.repeat(6));
+    browser.run_script("location.hash = '#cut-off-leader'");
+    wait_for_story(&browser, "cut-off-leader");
+    browser.press_keys(&RIGHT.repeat(5));
     browser.wait_until("document.querySelectorAll('.client').length === 2");
     assert_readable_contrast(&browser);
     assert_no_page_errors(&browser);

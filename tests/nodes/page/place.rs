@@ -6,7 +6,7 @@ use super::play::{SPACE, STORY_TEXT, open_story, tab_to};
 use super::stops::sentences_of;
 use super::*;
 
-/// The beginnings of three consecutive sentences of `dead-leader`. The last is a question.
+/// The beginnings of three consecutive sentences of `leader-crash`. The last is a question.
 const STOPS: [&str; 3] = ["node_1 is the leader of term 1", "All nodes have committed", "Who becomes leader?"];
 
 #[track_caller]
@@ -37,7 +37,7 @@ fn reload(browser: &Browser) {
 }
 
 pub fn assert_keys_and_clicks_keep_the_place(browser: &Browser) {
-    open_lesson(browser, "dead-leader");
+    open_lesson(browser, "leader-crash");
     go_to_stop(browser, STOPS[0]);
     skip_animations(browser);
 
@@ -99,10 +99,10 @@ pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
     // the reader leaves.
     let delay_history = "window.setTimeout = () => 1";
 
-    open_lesson(browser, "dead-leader");
+    open_lesson(browser, "leader-crash");
     let history_length = browser.eval("history.length");
     browser.run_script(delay_history);
-    browser.press_keys(&RIGHT.repeat(2));
+    browser.press_keys(RIGHT);
     reload(browser);
     assert_space_goes_on(browser);
 
@@ -116,15 +116,15 @@ pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
     assert_eq!(browser.eval("Page.run.tape.lines.at(-1).words"), format!("? {}", STOPS[2]));
 
     // The first stop has no line of its own, and must not show the explanation of the last event.
-    browser.press_keys(&LEFT.repeat(4));
+    browser.press_keys(&LEFT.repeat(3));
     reload(browser);
-    wait_for_stop(browser, "What happens when");
+    wait_for_stop(browser, "How the cluster replaces");
     assert_eq!(browser.eval("detail.checkVisibility()"), "false");
 
     browser.press_keys(END);
     reload(browser);
     wait_for_stop(browser, STOPS[2]);
-    assert_eq!(browser.eval("`${location.hash} ${history.length}`"), format!("#dead-leader {history_length}"));
+    assert_eq!(browser.eval("`${location.hash} ${history.length}`"), format!("#leader-crash {history_length}"));
 
     // Back returns from the menu, and from the next lesson.
     browser.run_script(delay_history);
@@ -140,23 +140,23 @@ pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
     browser.run_script("Page.run.step(1); Page.run.step(1)");
     wait_for_story(browser, "split-vote");
     browser.run_script("history.back()");
-    wait_for_stop(browser, "The rule: a node writes");
+    wait_for_stop(browser, "The rule: a node keeps");
     browser.run_script("history.forward()");
     wait_for_story(browser, "split-vote");
 
     // A lesson that was entered backwards does not jump to its end on a reload.
     browser.press_keys(LEFT);
-    wait_for_story(browser, "dead-leader");
+    wait_for_story(browser, "leader-crash");
     browser.press_keys(LEFT);
     reload(browser);
-    let sentences = sentences_of("dead-leader");
+    let sentences = sentences_of("leader-crash");
     wait_for_stop(browser, &sentences[sentences.len() - 2]);
-    assert!(browser.eval(STORY_TEXT).contains("Lesson 2 of 6"));
+    assert!(browser.eval(STORY_TEXT).contains("Lesson 2 of 8"));
 }
 
 /// With Ctrl, Alt or Meta, a key is a shortcut of the browser or the system. Alt+Left, for example, goes back.
 fn assert_shortcuts_are_ignored(browser: &Browser) {
-    open_lesson(browser, "dead-leader");
+    open_lesson(browser, "leader-crash");
     go_to_stop(browser, STOPS[0]);
     browser.click_with_mouse("#story .said");
 
