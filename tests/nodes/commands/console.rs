@@ -6,6 +6,7 @@ use super::terminal::start_cluster;
 use crate::common::{TEST_TIMEOUT, TempDir, binary_path, clean_command, poll, send_signal, wait_until};
 
 /// Returns a shell command that replaces `stty` with `script`. Within the script, `stty` is still the real program.
+#[cfg(target_os = "linux")]
 fn replace_stty(script: &str) -> String {
     let file = r#""$TMPDIR/stty""#;
     let real_path = "PATH=${PATH#*:}";
