@@ -1,13 +1,10 @@
 //! Tests what a terminal shows after the updates of [`BottomRows`].
 
-#[path = "../../tests/test_util/emulator.rs"]
-mod emulator;
-
 use raft_lab::text::random::Random;
 
 use super::{BottomRows, Row};
+use crate::emulator::Emulator;
 use crate::terminal::screen::Screen;
-use emulator::Emulator;
 
 /// An emulated terminal, and the program that prints to it.
 struct Session {

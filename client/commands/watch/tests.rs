@@ -3,6 +3,7 @@
 
 use super::election::find_last_election_start;
 use super::live_rows::LiveRows;
+use crate::emulator::Emulator;
 use crate::log_output::feed::WatchedLine;
 use crate::terminal::screen::Screen;
 use crate::terminal::width::display_width;
@@ -116,24 +117,14 @@ impl LiveRows {
 }
 
 /// Updates `terminal_rows` as a terminal would if it received `output`.
-///
-/// The supported escape sequences are `ESC 7` and `ESC 8` (save and restore the cursor), `ESC [ n A` (move up n rows),
-/// `ESC [ J` (erase to the end of the screen) and `ESC [ K` (erase to the end of the row).
 fn apply_output(terminal_rows: &mut Vec<String>, output: &str) {
-    let mut text = output.trim_start_matches("\x1b7").trim_end_matches("\x1b8");
-    if let Some((rows_up, rest)) = text.strip_prefix("\x1b[").and_then(|code| code.split_once("A\r")) {
-        let rows_up: usize = rows_up.parse().unwrap();
-        assert!(
-            rest.starts_with("\x1b[J") || rest.matches("\x1b[K").count() == rows_up,
-            "old rows are not erased: {output:?}"
-        );
-        terminal_rows.truncate(terminal_rows.len() - rows_up);
-        text = rest.trim_start_matches("\x1b[J");
+    let mut terminal = Emulator::new(80, 24);
+    for row in terminal_rows.iter() {
+        terminal.write(&format!("{row}\n"));
     }
-    let text = text.replace("\x1b[K", "");
-    assert!(!text.contains('\x1b'), "unexpected escape sequence: {output:?}");
-    assert!(text.is_empty() || text.ends_with('\n'), "output must end with a newline: {output:?}");
-    terminal_rows.extend(text.lines().map(str::to_string));
+
+    terminal.write(output);
+    *terminal_rows = terminal.rows();
 }
 
 #[test]
@@ -199,7 +190,7 @@ fn possibly_wrapped_rows_are_not_redrawn() {
         dim_green_row("12:00:03 node_1 L t1 HEARTBEAT 2 in 2.0 s, sent to node_2,"),
         // Still 60 columns: the cursor moves up, and the row is overwritten.
         format!(
-            "\x1b7\x1b[1A\r\x1b[K{}\x1b8",
+            "\x1bM\x1b7\r\x1b[K{}\x1b8\x1b[1B",
             dim_green_row("12:00:05 node_1 L t1 HEARTBEAT 3 in 4.0 s, sent to node_2,")
         ),
         // 5 columns: no row fits.
