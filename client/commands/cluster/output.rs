@@ -74,7 +74,7 @@ impl ClusterOutput {
 
     pub fn remove_footer(&mut self) {
         if let ClusterOutput::Rows(terminal) = self {
-            terminal.rows.remove_footer();
+            terminal.pending.push(Change::RemoveFooter);
         }
     }
 
@@ -128,18 +128,19 @@ pub struct TerminalOutput {
     rows: LiveRows,
     /// Skips lines that arrive faster than the terminal can show them.
     throttle: Throttle,
-    /// What was added since the last flush.
-    pending: Vec<PendingRow>,
+    /// The changes since the last flush.
+    pending: Vec<Change>,
 }
 
-enum PendingRow {
+enum Change {
     LogLine(WatchedLine),
     Message(String),
+    RemoveFooter,
 }
 
 impl TerminalOutput {
     fn push_message(&mut self, message: String) {
-        self.pending.push(PendingRow::Message(message));
+        self.pending.push(Change::Message(message));
     }
 
     fn push_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
@@ -150,7 +151,7 @@ impl TerminalOutput {
 
         for (node, line) in lines {
             if line.event().is_some() {
-                self.pending.push(PendingRow::LogLine(line));
+                self.pending.push(Change::LogLine(line));
             } else {
                 // The line could not be parsed, so it has no condensed form.
                 self.push_message(format!("{node}: {}", line.text()));
@@ -170,10 +171,11 @@ impl TerminalOutput {
             self.rows.handle_typed_line();
         }
 
-        for row in self.pending.drain(..) {
-            match row {
-                PendingRow::LogLine(line) => self.rows.push(&line),
-                PendingRow::Message(message) => self.rows.push_message(&message),
+        for change in self.pending.drain(..) {
+            match change {
+                Change::LogLine(line) => self.rows.push(&line),
+                Change::Message(message) => self.rows.push_message(&message),
+                Change::RemoveFooter => self.rows.remove_footer(),
             }
         }
         self.throttle.print(&self.rows.render(screen))?;

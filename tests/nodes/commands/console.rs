@@ -75,12 +75,15 @@ fn command_stays_visible_if_it_is_entered_just_before_an_update() {
     let append = clean_command(binary_path("client")).args(["--cluster", &address, "append", "héllo"]).output();
     assert!(append.unwrap().status.success());
     wait_until("an update begins", || dir.path().join("held").exists(), |exists| *exists);
-    terminal.type_keys("start 1\n");
-    wait_until("the echo", || terminal.raw_output(), |output| output.ends_with("start 1\r\n"));
+    terminal.type_keys("quit\n");
+    wait_until("the echo", || terminal.raw_output(), |output| output.ends_with("quit\r\n"));
     fs::remove_file(dir.path().join("hold")).unwrap();
 
-    terminal.wait_for_row(0, &["-- node_1 is already running"]);
-    assert!(terminal.rows().iter().any(|row| row == "start 1"), "{:#?}", terminal.rows());
+    terminal.wait_for_exit();
+    terminal.wait_until("the update as the last row, without a footer", |rows| {
+        rows[rows.len() - 1].contains("héllo").then_some(())
+    });
+    assert!(terminal.rows().iter().any(|row| row == "quit"), "{:#?}", terminal.rows());
 }
 
 #[test]
