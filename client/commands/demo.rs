@@ -44,7 +44,7 @@ Options:
     action: Action::Dynamic(choose_action),
 };
 
-const SAMPLE_STRINGS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2", "SHOW"];
+pub const SAMPLE_STRINGS: [&str; 5] = ["SET 5", "ADD 1", "MULTIPLY 7", "SUBTRACT 2", "SHOW"];
 const DEFAULT_PAUSE: Duration = Duration::from_secs(1);
 /// The address of the web page's server within the network of Docker Compose.
 const COMPOSE_WEB_ADDRESS: &str = "web:8080";

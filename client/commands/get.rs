@@ -36,11 +36,20 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
     if key == LOG_KEY {
         // This key holds the replicated log, which may be long. Print it page by page instead of reading it all first.
-        return log::print_from(&mut page_reader, 1, ResponsePage::print_strings);
+        return log::read_from(&mut page_reader, 1, ResponsePage::print_strings);
     }
 
+    let list = read_list(&mut page_reader, options, &Arc::from(key))?;
+    if list.items.is_empty() {
+        print_stderr(format_args!("-- {} has an empty list\n", quote(key)));
+    }
+    list.print_strings()
+}
+
+/// Reads the whole list of a key, which must exist.
+pub fn read_list(page_reader: &mut PageReader, options: &Options, key: &Arc<str>) -> Result<ResponsePage, Failure> {
     let quoted_key = quote(key);
-    let Some(list) = page_reader.read_list(&Arc::from(key), UNLIMITED_BYTES)? else {
+    let Some(list) = page_reader.read_list(key, UNLIMITED_BYTES)? else {
         return Err(Failure::Failed(format!("{quoted_key} changes faster than it can be read\n{CHANGING_LIST_HELP}")));
     };
 
@@ -49,11 +58,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         let keys_command = options.client_command("keys");
         return Err(Failure::Failed(format!("no such key: {quoted_key}\nhelp: `{keys_command}` lists all keys")));
     }
-
-    if list.items.is_empty() {
-        print_stderr(format_args!("-- {quoted_key} has an empty list\n"));
-    }
-    list.print_strings()
+    Ok(list)
 }
 
 fn parse_key(arguments: &Arguments) -> Result<&str, Failure> {

@@ -65,15 +65,15 @@ pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         }
         follow(&mut page_reader, from)
     } else {
-        print_from(&mut page_reader, from, ResponsePage::print)
+        read_from(&mut page_reader, from, ResponsePage::print)
     }
 }
 
-/// Reads the log starting at index `from`, and prints each page as it arrives.
-pub fn print_from(
+/// Reads the log starting at index `from`, and calls `on_page` for each page as it arrives.
+pub fn read_from(
     page_reader: &mut PageReader,
     from: Index,
-    print_page: fn(&ResponsePage) -> Result<(), Failure>,
+    mut on_page: impl FnMut(&ResponsePage) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut log_reader = LogReader::new(from, page_reader.reads_local_copy);
     let mut first_commit_index = None;
@@ -86,7 +86,7 @@ pub fn print_from(
         let Answer::End { next: next_index, commit: commit_index } = page.end else {
             return Err(Failure::Failed("the node sent an unexpected answer".to_string()));
         };
-        print_page(&page)?;
+        on_page(&page)?;
 
         // Stop at the commit index that came with the first page. The log of a busy cluster keeps growing, so the loop
         // would otherwise never end.

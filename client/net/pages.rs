@@ -124,6 +124,8 @@ pub struct PageReader {
     connection: ClusterConnection,
     /// If set, reads are served from a node's local copy instead of by the leader.
     pub reads_local_copy: bool,
+    /// A sentence to add to the error of a failed read.
+    pub failure_hint: Option<&'static str>,
     /// The node that was last named on standard error as the source of the local reads.
     reported_node: Option<NodeId>,
     /// Set for `log --follow`, which reads until Ctrl-C and may switch between nodes.
@@ -151,7 +153,9 @@ impl PageReader {
             connection.route.retries = false;
         }
 
-        PageReader { connection, reads_local_copy, reported_node: None, is_follow_mode: false }
+        let can_suggest_stale = !reads_local_copy && options.audience == Audience::Terminal;
+        let failure_hint = can_suggest_stale.then_some("If a node is running, --stale reads its local copy");
+        PageReader { connection, reads_local_copy, failure_hint, reported_node: None, is_follow_mode: false }
     }
 
     /// Returns which nodes may serve the reads.
@@ -196,7 +200,7 @@ impl PageReader {
     pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
         self.connection.begin_request();
         let result = self.connection.run(exchange);
-        let outcome = result.map_err(|failure| self.add_stale_hint(failure))?;
+        let outcome = result.map_err(|failure| self.add_hint(failure))?;
         self.connection.restart_timeout();
 
         if self.target() == Target::Anybody && !self.is_follow_mode {
@@ -205,14 +209,10 @@ impl PageReader {
         Ok(outcome)
     }
 
-    /// Suggests `--stale` to a terminal user whose read from the leader has failed.
-    fn add_stale_hint(&self, failure: Failure) -> Failure {
-        let can_suggest_stale = !self.reads_local_copy && self.connection.options.audience == Audience::Terminal;
-        match failure {
-            Failure::Failed(message) if can_suggest_stale => {
-                Failure::Failed(format!("{message}. If a node is running, --stale reads its local copy"))
-            }
-            other => other,
+    fn add_hint(&self, failure: Failure) -> Failure {
+        match (failure, self.failure_hint) {
+            (Failure::Failed(message), Some(hint)) => Failure::Failed(format!("{message}. {hint}")),
+            (other, _) => other,
         }
     }
 

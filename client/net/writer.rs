@@ -153,7 +153,14 @@ impl Writer {
     /// Resumes the session of an interrupted command. If that command has used several sessions, this is its last one,
     /// and the token has the number of changes in the earlier ones.
     pub fn resume(&mut self, token: ResumeToken) -> Result<ResumePoint, Failure> {
-        let next_seq = self.query_next_seq(token)?;
+        let Some(next_seq) = self.query_next_seq(token.session)? else {
+            let log_command = self.connection.options.client_command("log");
+            let problem = format!(
+                "--resume {token}: the session has expired, or belongs to another cluster; nothing was appended"
+            );
+            let help = format!("help: find the last appended line with `{log_command}` or `get`, and append the rest");
+            return Err(Failure::Failed(format!("{problem}\n{help}")));
+        };
         // Sequence numbers start at 1.
         let committed_in_session = next_seq.saturating_sub(1);
 
@@ -168,24 +175,24 @@ impl Writer {
         Ok(ResumePoint { committed, skipped })
     }
 
-    /// Finds out how far the token's session got, by sending an append whose sequence number is far too high. The store
-    /// rejects the append, and its error contains the sequence number that it expects next.
-    fn query_next_seq(&mut self, token: ResumeToken) -> Result<u64, Failure> {
-        let session = Session { client: token.session, seq: MAX_NUMBER };
+    /// Makes the next change use the session and the sequence number in `next`. Another process may send the same
+    /// changes in that session, so the writer fails rather than continue in a new one.
+    pub fn continue_session(&mut self, next: Session) {
+        self.changes = Changes::resume(next);
+    }
+
+    /// Returns the sequence number that the store expects next in a session, or `None` if the session has expired.
+    ///
+    /// It sends an append whose number is far too high. The store rejects it, and names the expected number.
+    pub fn query_next_seq(&mut self, client: ClientId) -> Result<Option<u64>, Failure> {
+        let session = Session { client, seq: MAX_NUMBER };
         let empty_append = Change::Append("".into()).request(Some(session));
         let mut request = IdempotentRequest::new(empty_append, is_session_error);
 
-        let last_line = self.connection.run(&mut request)?.end;
-        let reason = match last_line {
-            Answer::Error { code: ErrorCode::SessionGap { expected }, .. } => return Ok(expected),
-            Answer::Error { text, .. } => text,
-            other => other.to_string(),
-        };
-
-        let log_command = self.connection.options.client_command("log");
-        let problem = format!("--resume {token}: the session has expired ({reason}); nothing was appended");
-        let help = format!("help: find the last appended line with `{log_command}` or `get`, and append the rest");
-        Err(Failure::Failed(format!("{problem}\n{help}")))
+        match self.connection.run(&mut request)?.end {
+            Answer::Error { code: ErrorCode::SessionGap { expected }, .. } => Ok(Some(expected)),
+            _ => Ok(None),
+        }
     }
 
     /// Returns true if the oldest pending change has been sent and may still be committed.

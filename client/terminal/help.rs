@@ -33,7 +33,8 @@ Exit codes:
   0   Success
   1   Failure. The message says whether a failed write may still be committed
   2   Usage error
-  3   No result: `verify` or `exam` could not check everything
+  3   No result: `verify` or `exam` could not check everything, or `export`
+      could not tell whether it has the right writes
 ";
 
 /// Returns the text of `page`. `groups` contains all commands of the client.

@@ -26,7 +26,7 @@ use crate::text::checksum::crc32;
 use crate::text::{Tokens, find};
 use crate::types::Persistent;
 
-const FILE_NAME: &str = "committed";
+pub(super) const FILE_NAME: &str = "committed";
 /// An upper bound on the length of the two lines.
 const MAX_BYTES: u64 = 80;
 

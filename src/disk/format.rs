@@ -35,7 +35,7 @@ pub const FORMAT: u64 = 2;
 pub(super) const FILE_NAME: &str = "format";
 
 const V1_SNAPSHOT_PREFIX: &str = "snapshot 1 ";
-const V1_RECORD_PREFIX: &str = "peer ";
+pub(super) const V1_RECORD_PREFIX: &str = "peer ";
 
 /// Returns whether the `format` file exists and contains the current version.
 ///
@@ -49,8 +49,8 @@ pub(super) fn has_current_version_file(dir: &Path) -> Result<bool, DiskError> {
         Err(error) => return Err(DiskError::io(&path, "read the format of the directory", &error)),
     };
 
-    let text = String::from_utf8_lossy(&bytes);
-    let Ok(version) = text.trim().parse::<u64>() else {
+    let Some(version) = parse_version(&bytes) else {
+        let text = String::from_utf8_lossy(&bytes);
         let message = format!("expected a format number, found {}", shorten(text.trim()));
         let help = "if no newer version has used the directory, remove this file";
         return Err(DiskError::new(&path, message, help));
@@ -63,6 +63,11 @@ pub(super) fn has_current_version_file(dir: &Path) -> Result<bool, DiskError> {
         return Err(DiskError::new(dir, message, help));
     }
     Ok(version == FORMAT)
+}
+
+/// Parses the contents of the `format` file.
+pub(super) fn parse_version(bytes: &[u8]) -> Option<u64> {
+    str::from_utf8(bytes).ok()?.trim().parse().ok()
 }
 
 /// Writes the current version to the `format` file.
@@ -206,7 +211,7 @@ fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
 }
 
 /// Converts a snapshot to the current format. Returns `None` if it does not have format 1.
-fn upgrade_snapshot(path: &Path, bytes: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {
+pub(super) fn upgrade_snapshot(path: &Path, bytes: &[u8]) -> Result<Option<Vec<u8>>, DiskError> {
     // Anything but a snapshot of format 1 is left to `validate_snapshot`.
     let Ok(text) = str::from_utf8(bytes) else { return Ok(None) };
     if !text.starts_with(V1_SNAPSHOT_PREFIX) {

@@ -1,18 +1,16 @@
 //! Saves the bytes that recovery is about to remove from the log, in a new file `removed.N`.
 //!
 //! Usually they are a torn write, which the node has never acknowledged. But a corrupt last batch looks the same, and
-//! may be the last copy of a committed entry. The file is for a repair by hand: a node never reads, changes or deletes
+//! may be the last copy of a committed entry. The file is for `client export`: a node never reads, changes or deletes
 //! it.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::directory::{self, DataDir, temp_path_for};
+use super::directory::{self, DataDir, Listing, removed_name, temp_path_for};
 use super::error::{DiskError, IoContext};
 use super::log_text::{self, wal_name};
 use super::recover::Recovered;
-
-const PREFIX: &str = "removed.";
 
 /// The limit for all files `removed.N` of a directory together. Every torn write adds one, so they could fill the disk.
 const MAX_TOTAL_BYTES: u64 = 16 * MIB;
@@ -67,11 +65,8 @@ fn start_of_damage(recovered: &Recovered) -> Option<(u64, usize)> {
 /// Returns the size of all files `removed.N`.
 fn total_bytes(dir: &Path) -> io::Result<u64> {
     let mut total = 0;
-    for entry in dir.read_dir()? {
-        let entry = entry?;
-        if directory::file_number(&entry.file_name().to_string_lossy(), PREFIX, 1).is_some() {
-            total += entry.metadata()?.len();
-        }
+    for number in Listing::try_read(dir)?.removed {
+        total += dir.join(removed_name(number)).symlink_metadata()?.len();
     }
     Ok(total)
 }
@@ -80,7 +75,7 @@ fn total_bytes(dir: &Path) -> io::Result<u64> {
 fn unused_path(dir: &Path) -> PathBuf {
     let mut number = 1;
     loop {
-        let path = dir.join(format!("{PREFIX}{number}"));
+        let path = dir.join(removed_name(number));
         if path.symlink_metadata().is_err() {
             return path;
         }

@@ -13,7 +13,7 @@ use crate::rust_source::{non_test_code, rust_paths, strip_comments, text_before,
 /// The library modules that the client may import. The `node` and `disk` modules must never be among them.
 const ALLOWED_CLIENT_IMPORTS: &[&str] = &[
     "program", "text", "types", "event", "verify", "settings", "wire", "session", "http", "play", "files", "stdio",
-    "runs",
+    "runs", "export",
 ];
 
 /// Each module in `src/tools`, with the directories under `src` that it may import.
@@ -22,6 +22,7 @@ const ALLOWED_TOOL_IMPORTS: &[(&str, &[&str])] = &[
         "play",
         &["requests", "store", "wire", "settings", "tools/verify", "raft", "policy", "trust", "event", "types", "text"],
     ),
+    ("export", &["disk", "store", "tools/session", "wire", "types", "text"]),
     ("session", &["wire", "settings", "types", "text"]),
     ("verify", &["event", "types", "text"]),
 ];

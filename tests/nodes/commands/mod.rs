@@ -12,6 +12,7 @@ mod cluster_startup;
 mod columns;
 #[cfg(unix)] // pseudo-terminals
 mod console;
+mod export;
 mod fault;
 mod kept_runs;
 mod keys;

@@ -7,6 +7,8 @@
 //! - `lists.txt`: each key with its values.
 //! - `retry.txt`: requests that were already executed, each followed by its reply.
 //!
+//! `tests/released/export-1.txt` is a file of `client export`, in version 1 of its format.
+//!
 //! The first release (commit 98df1f8) has additional fixtures, which `src/disk/format_tests.rs` describes.
 
 mod generator;
@@ -18,6 +20,7 @@ use std::process::Stdio;
 use std::thread;
 
 use super::programs::{node_command, run_with_stdin, utf8};
+use crate::common::client_harness::{assert_success, run_client};
 use crate::common::{TempDir, TestCluster, copy_dir, free_port, manual, unescape_paths};
 
 fn releases_dir() -> PathBuf {
@@ -120,6 +123,43 @@ fn data_of_every_release_opens_without_loss() {
             batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens_without_loss(fixture))))
         });
     }
+}
+
+/// Asserts that importing `file` into a new cluster gives the strings of `log_lines`, and `list_lines`.
+fn assert_imports_to(file: &Path, log_lines: &[String], list_lines: &[String]) {
+    let cluster = TestCluster::start(1);
+    let output = run_client(&[&cluster.peer_list()], &["import", file.to_str().unwrap()]);
+    assert!(output.status.success(), "{output:?}");
+
+    let texts = |lines: &[String]| Vec::from_iter(lines.iter().map(|line| line.split_once(' ').unwrap().1.to_owned()));
+    assert_eq!(texts(&cluster.wait_for_equal_logs()), texts(log_lines));
+    assert_eq!(key_value_lines(&cluster, 1), list_lines);
+}
+
+#[test]
+fn data_of_every_release_can_be_exported() {
+    let dir = TempDir::new();
+    let file = dir.path().join("export.txt");
+
+    for fixture in subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)) {
+        println!("{}", fixture.display());
+        let export = run_client(&[], &["export", fixture.to_str().unwrap()]);
+        assert!(export.status.success() && utf8(&export.stderr).starts_with("exported "), "{export:?}");
+
+        fs::write(&file, export.stdout).unwrap();
+        assert_imports_to(&file, &read_lines(&fixture, "log.txt"), &read_lines(&fixture, "lists.txt"));
+    }
+}
+
+#[test]
+fn exported_file_of_version_1_can_be_imported() {
+    let file = releases_dir().join("export-1.txt");
+    let check = run_client(&[], &["import", "--check", file.to_str().unwrap()]);
+    assert_success(&check, "the file is valid, and has 4 strings and 2 keys\n");
+
+    let log_lines = [r#"2@1 "SET 5""#, r#"3@1 """#, r#"4@1 "é 猫 # \"x\" \\ \n\u{202e}""#, r#"5@1 "SET 5""#];
+    let list_lines = [r#""a" "cat" """#, r#""späte b/c""#];
+    assert_imports_to(&file, &log_lines.map(String::from), &list_lines.map(String::from));
 }
 
 /// Nodes 1 and 2 start from old data, and node 3 starts with an empty disk. To detect the loss, the leader must read

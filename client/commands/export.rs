@@ -1,0 +1,152 @@
+//! `client export`: prints all strings and keys as one text file, which `client import` reads. They come from the
+//! running cluster, or from data directories. `src/tools/export/mod.rs` describes the file and the directories.
+
+use std::io::BufWriter;
+use std::path::PathBuf;
+
+use raft_lab::export::{self, Export, ReadError, Warning};
+use raft_lab::program::DATA_FORMAT;
+use raft_lab::session::endpoints::Target;
+use raft_lab::stdio;
+use raft_lab::types::{Index, LOG_KEY};
+use raft_lab::wire::client::{Answer, Request};
+
+use crate::commands::{get, log};
+use crate::net::pages::{PageReader, ResponsePage, UNLIMITED_BYTES};
+use crate::terminal::container::explain_file_error;
+use crate::terminal::options::{Action, Arguments, Command, Options};
+use crate::terminal::output::{Failure, ProgressLine, pluralize, print_stderr};
+
+pub const COMMAND: Command = Command {
+    usage: "export [DIR…]",
+    summary: "Print all strings and keys as one file, for a backup",
+    help: "Print all strings and keys of the running cluster as one text file, which
+`client import` writes into a new cluster. It includes every write that was
+committed before the command.
+
+With DIR, read the nodes' data directories instead, and change nothing in them.
+Each DIR is searched with its subdirectories. They may be damaged, of different
+ages, or of different clusters. Only data with a valid checksum is used.
+
+Examples:
+  client export > backup.txt
+  client export runs/1 > rescue.txt
+
+Exit codes:
+  0   The file has the state of one log without gaps
+  1   Failure. The output cannot be imported
+  3   The file can be imported, but writes may be missing, or come from other
+      logs. The warnings give the details
+
+client/docs/backup.md and client/docs/data.md have the steps, also for Docker.
+",
+    flags: &[],
+    action: Action::Dynamic(choose_action),
+};
+
+const EXIT_DOUBTFUL: u8 = 3;
+
+fn choose_action(arguments: &Arguments) -> Action {
+    if arguments.positional.is_empty() { Action::WithCluster(run) } else { Action::Standalone(run) }
+}
+
+fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
+    let progress = ProgressLine::new();
+    let result = if arguments.positional.is_empty() {
+        read_cluster(options, &progress)
+    } else {
+        read_directories(&arguments.positional, &progress)
+    };
+    progress.clear();
+    let export = result?;
+
+    // Even a closed pipe is a failure here, because exit code 0 promises a complete file.
+    let written = export.write(&mut BufWriter::new(stdio::stdout()));
+    written.map_err(|error| Failure::Failed(format!("cannot write the export to standard output: {error}")))?;
+
+    report(&export)
+}
+
+fn report(export: &Export) -> Result<(), Failure> {
+    for warning in &export.warnings {
+        print_stderr(format_args!("warning: {warning}\n"));
+    }
+
+    let counts = format_counts(export.string_count(), export.key_count());
+    if !export.warnings.iter().any(Warning::is_doubt) {
+        print_stderr(format_args!("exported {counts}\n"));
+        return Ok(());
+    }
+
+    print_stderr(format_args!(
+        "exported {counts}, but check the warnings\nhelp: see \"The warnings of an export\" in client/docs/data.md\n"
+    ));
+    Err(Failure::AlreadyReported(EXIT_DOUBTFUL))
+}
+
+/// Returns a text such as `5 strings and 1 key`.
+pub fn format_counts(strings: usize, keys: usize) -> String {
+    format!("{} and {}", pluralize(strings, "string"), pluralize(keys, "key"))
+}
+
+fn read_directories(names: &[String], progress: &ProgressLine) -> Result<Export, Failure> {
+    let roots: Vec<PathBuf> = names.iter().map(PathBuf::from).collect();
+    let result = export::from_directories(&roots, &|file| {
+        let name = file.file_name().unwrap_or_default();
+        progress.show(format_args!("reading {}", name.display()));
+    });
+
+    result.map_err(|error| {
+        Failure::Failed(match error {
+            ReadError::Io { path, error } => format!("cannot read {}: {}", path.display(), explain_file_error(&error)),
+            ReadError::NoData => format!(
+                "found no data of a node in {}\nhelp: a data directory has files such as wal.1",
+                names.join(", ")
+            ),
+            ReadError::NewerFormat { dir, version } => format!(
+                "{} has data format {version}, and this client knows the formats up to {DATA_FORMAT}\n\
+                 help: use the version that wrote it. If there is none, remove the damaged file `format` there",
+                dir.display()
+            ),
+        })
+    })
+}
+
+/// Each list is read at one moment. The nodes have no request that reads all of them at once.
+fn read_cluster(options: &Options, progress: &ProgressLine) -> Result<Export, Failure> {
+    let mut reader = PageReader::with_target(options, Target::Leader);
+    reader.failure_hint = Some("If the cluster has failed, see \"Rebuild the cluster\" in client/docs/data.md");
+    let applied_before = read_applied_index(&mut reader)?;
+
+    let mut export = Export::default();
+    let keys = reader.read_keys(UNLIMITED_BYTES)?;
+    for (number, key) in (1..).zip(keys.strings().filter(|key| key.as_ref() != LOG_KEY)) {
+        let list = get::read_list(&mut reader, options, key)?;
+        export.add_list(key.clone(), list.strings().cloned().collect());
+        progress.show(format_args!("{} read", pluralize(number, "key")));
+    }
+    export.exclude_keys_beyond_limits();
+
+    log::read_from(&mut reader, 1, |page: &ResponsePage| {
+        for item in &page.items {
+            if let Answer::Entry { id, text } = item {
+                export.add_string(*id, text.clone());
+            }
+        }
+        progress.show(format_args!("{} read", pluralize(export.string_count(), "string")));
+        Ok(())
+    })?;
+
+    if export.key_count() > 0 && read_applied_index(&mut reader)? != applied_before {
+        progress.clear();
+        print_stderr("note: the log has grown during the export, so the keys may be from different moments\n");
+    }
+    Ok(export)
+}
+
+fn read_applied_index(reader: &mut PageReader) -> Result<Index, Failure> {
+    match reader.read_page(&Request::Keys { from: None, local: false })?.end {
+        Answer::EndOfKeys { seen, .. } => Ok(seen.applied),
+        other => Err(Failure::Failed(format!("expected the keys, got {other}"))),
+    }
+}

@@ -1,0 +1,210 @@
+//! `client import`: writes a file of `client export` into an empty cluster.
+//!
+//! A given file always results in the same writes, in the same session ([`Import::session`]). To the nodes, a repeated
+//! import is therefore a series of retries, and they apply no write twice.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::sync::Arc;
+
+use raft_lab::export::{Import, ParseError};
+use raft_lab::session::changes::WINDOW;
+use raft_lab::session::endpoints::Target;
+use raft_lab::stdio;
+use raft_lab::types::{LOG_KEY, Session};
+use raft_lab::wire::client::{Answer, Request};
+
+use crate::commands::demo::SAMPLE_STRINGS;
+use crate::commands::export::format_counts;
+use crate::net::pages::{PageReader, UNLIMITED_BYTES};
+use crate::net::writer::Writer;
+use crate::terminal::container::explain_file_error;
+use crate::terminal::options::{Action, Arguments, Command, Options};
+use crate::terminal::output::{Failure, ProgressLine, print_line};
+use crate::terminal::runner::Runner;
+
+pub const COMMAND: Command = Command {
+    usage: "import [OPTIONS] FILE",
+    summary: "Write a file of `client export` into an empty cluster",
+    help: "Write the strings and keys of FILE, which `client export` has printed, into an
+empty cluster. If FILE is -, read standard input. The strings get new indexes
+and terms.
+
+Nothing is written if the file is cut off or has an invalid line, or if the
+cluster has other data. After an interruption, run the same command again.
+Nothing is written twice, even if the first command is still running.
+
+Options:
+  --check   Only check the file. This needs no cluster
+
+Examples:
+  client import --check backup.txt
+  client import backup.txt
+
+client/docs/backup.md has the steps, also for Docker.
+",
+    flags: &[("--check", None)],
+    action: Action::Dynamic(choose_action),
+};
+
+/// The length of each key's list, including [`LOG_KEY`] if there are strings.
+type Lengths = BTreeMap<Arc<str>, u64>;
+
+fn choose_action(arguments: &Arguments) -> Action {
+    if arguments.has("--check") { Action::Standalone(check) } else { Action::WithCluster(run) }
+}
+
+fn check(_options: &Options, arguments: &Arguments) -> Result<(), Failure> {
+    let import = read_file(arguments)?;
+    print_line(format_args!("the file is valid, and has {}", counts(&import)))
+}
+
+fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
+    let import = read_file(arguments)?;
+    let mut reader = PageReader::with_target(options, Target::Leader);
+    reader.failure_hint = None;
+    let mut writer = Writer::new(options, Target::Leader);
+
+    // Data in the cluster is acceptable only if an import of this file has begun.
+    let mut next = Session { client: import.session(), seq: 1 };
+    if !read_lengths(&mut reader)?.is_empty() {
+        match writer.query_next_seq(next.client)? {
+            Some(seq) if seq > 1 => next.seq = seq,
+            _ => return Err(other_data_error(options, &mut reader)),
+        }
+    }
+
+    let written_count = write_from(&mut writer, &import, next).map_err(|failure| {
+        let help = "help: run the same import again. It continues where it has stopped, and writes nothing twice";
+        Failure::Failed(format!("{}\n{help}", failure.message()))
+    })?;
+
+    let summary = if written_count == 0 && next.seq > 1 {
+        format!("the file's {} were imported before, so nothing was written", counts(&import))
+    } else {
+        format!("imported {}", counts(&import))
+    };
+    if read_lengths(&mut reader)? != lengths_in(&import) {
+        return Err(Failure::Failed(format!(
+            "{summary}, but the cluster also has other writes\n\
+             help: to get only the file's data, stop all other clients, and {RESTORE_HELP}"
+        )));
+    }
+    print_line(summary)
+}
+
+const RESTORE_HELP: &str = "follow \"Restore\" in client/docs/backup.md";
+
+fn counts(import: &Import) -> String {
+    format_counts(import.strings.len(), import.lists.len())
+}
+
+fn read_file(arguments: &Arguments) -> Result<Import, Failure> {
+    let [path] = arguments.positional.as_slice() else {
+        let count = arguments.positional.len();
+        return Err(Failure::Usage(format!("import expects one FILE, or - for standard input, got {count} arguments")));
+    };
+
+    if path == "-" {
+        return Import::parse(stdio::stdin()).map_err(|error| file_error("standard input", error));
+    }
+    match File::open(path) {
+        Ok(file) => Import::parse(file).map_err(|error| file_error(path, error)),
+        Err(error) => Err(Failure::Failed(format!("cannot read {path}: {}", explain_file_error(&error)))),
+    }
+}
+
+fn file_error(name: &str, error: ParseError) -> Failure {
+    Failure::Failed(match error {
+        ParseError::Empty => format!(
+            "{name} is empty; nothing was imported\n\
+             help: the export may have failed. With docker exec or docker run, - also needs the option -i"
+        ),
+        ParseError::Cut => format!(
+            "{name} is cut off: its last line is not `end`; nothing was imported\n\
+             help: use a complete file. If there is none, delete any unfinished line, and add the line `end`"
+        ),
+        ParseError::Line { number, problem } => format!("{name}, line {number}: {problem}; nothing was imported"),
+    })
+}
+
+/// Sends the import's writes, starting with the number in `next`. Returns how many it has sent.
+fn write_from(writer: &mut Writer, import: &Import, next: Session) -> Result<usize, Failure> {
+    let total_count = import.changes().count();
+    let skipped_count = total_count.min(next.seq as usize - 1);
+    let mut changes = import.changes().skip(skipped_count);
+    writer.continue_session(next);
+
+    let progress = ProgressLine::new();
+    let mut done_count = skipped_count;
+    while done_count < total_count {
+        for change in changes.by_ref().take(WINDOW - writer.pending_count()) {
+            writer.push(change);
+        }
+
+        let mut committed = Vec::new();
+        let result = writer.wait_for_commits(&mut committed);
+        progress.clear();
+        result?;
+
+        done_count += committed.len();
+        progress.show(format_args!("{done_count} of {total_count} writes done"));
+    }
+
+    progress.clear();
+    Ok(total_count - skipped_count)
+}
+
+fn read_lengths(reader: &mut PageReader) -> Result<Lengths, Failure> {
+    let mut lengths = Lengths::new();
+    for item in reader.read_keys(UNLIMITED_BYTES)?.items {
+        if let Answer::Key { key, values } = item {
+            lengths.insert(key, values);
+        }
+    }
+    Ok(lengths)
+}
+
+fn lengths_in(import: &Import) -> Lengths {
+    let mut lengths: Lengths = import.lists.iter().map(|(key, values)| (key.clone(), values.len() as u64)).collect();
+    if !import.strings.is_empty() {
+        lengths.insert(LOG_KEY.into(), import.strings.len() as u64);
+    }
+    lengths
+}
+
+fn other_data_error(options: &Options, reader: &mut PageReader) -> Failure {
+    if !has_only_demo_strings(reader).unwrap_or(false) {
+        return Failure::Failed(format!(
+            "the cluster has other data; nothing was imported\nhelp: to replace that data, {RESTORE_HELP}"
+        ));
+    }
+
+    let problem = "the cluster has the strings of the demo; nothing was imported";
+    if options.runner() != Runner::Compose {
+        let help = "start a cluster with a new data directory, as `client cluster` does without --data-dir";
+        return Failure::Failed(format!("{problem}\nhelp: {help}"));
+    }
+
+    let commands = if options.cluster.size() == 5 {
+        "In bash and zsh:
+  docker compose --profile five down -v
+  CLUSTER_SIZE=5 docker compose --profile five up -d node_1 node_2 node_3 node_4 node_5 web web_five"
+    } else {
+        "Run:
+  docker compose down -v
+  docker compose up -d node_1 node_2 node_3 web"
+    };
+    Failure::Failed(format!(
+        "{problem}\nhelp: start a new cluster without the demo. To keep the log output, {RESTORE_HELP}. \
+         Otherwise delete it with the data. {commands}"
+    ))
+}
+
+fn has_only_demo_strings(reader: &mut PageReader) -> Result<bool, Failure> {
+    let lengths = read_lengths(reader)?;
+    let first_page = reader.read_page(&Request::Log { from: 1, local: false })?;
+
+    let is_all_data = lengths == Lengths::from([(LOG_KEY.into(), first_page.items.len() as u64)]);
+    Ok(is_all_data && first_page.strings().all(|text| SAMPLE_STRINGS.contains(&text.as_ref())))
+}

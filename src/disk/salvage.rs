@@ -1,0 +1,273 @@
+//! Reads everything with a valid checksum from data directories, however damaged they are. `client export` uses it.
+//!
+//! A node's startup (`open.rs`) stops at the first damage. This module goes on after it, and changes no file. It
+//! takes no lock either, so it also works on a read-only copy.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::directory::{self, Listing, removed_name, snapshot_name};
+use super::log_line::{RecordPosition, check_line, find_later_record};
+use super::log_text::{FIRST_BATCH, LogEnd, trim_trailing_nuls, wal_name};
+use super::record::{Owner, WalLine, parse_line};
+use super::{committed, format};
+use crate::store::{Store, snapshot};
+use crate::types::{Persistent, Record, SnapshotMeta};
+
+/// The intact contents of one data directory.
+pub struct Salvaged {
+    pub dir: Arc<Path>,
+    pub snapshots: Vec<Snapshot>,
+    /// The files `wal.N`.
+    pub wal: Records,
+    /// The files `removed.N`.
+    pub removed: Records,
+    pub committed: Option<LogEnd>,
+    pub damaged_files: Vec<DamagedFile>,
+}
+
+pub struct Snapshot {
+    pub dir: Arc<Path>,
+    pub meta: SnapshotMeta,
+    pub store: Store,
+}
+
+/// The intact lines of a series of log files.
+#[derive(Default)]
+pub struct Records {
+    pub owner: Option<Owner>,
+    /// In the order in which the node wrote them.
+    pub records: Vec<Record>,
+    /// True if the last file is missing, or does not end with a complete batch. It is then unknown what else it had.
+    pub is_end_damaged: bool,
+}
+
+pub struct DamagedFile {
+    pub path: PathBuf,
+    pub problem: String,
+}
+
+/// The reason why the directories cannot be read at all.
+#[derive(Debug)]
+pub enum ReadError {
+    Io {
+        path: PathBuf,
+        error: io::Error,
+    },
+    /// No directory has a log file or a snapshot.
+    NoData,
+    /// A newer version of this program wrote the directory.
+    NewerFormat {
+        dir: PathBuf,
+        version: u64,
+    },
+}
+
+fn error_at(path: &Path) -> impl Fn(io::Error) -> ReadError {
+    |error| ReadError::Io { path: path.to_owned(), error }
+}
+
+/// Reads all data directories in `roots` and below them. Calls `on_file` before it reads a file that may be large.
+pub fn read_all(roots: &[PathBuf], on_file: &dyn Fn(&Path)) -> Result<Vec<Salvaged>, ReadError> {
+    let mut directories = Vec::new();
+    let mut has_data = false;
+
+    for dir in find_directories(roots)? {
+        let listing = Listing::try_read(&dir).map_err(error_at(&dir))?;
+        let has_files = !listing.wals.is_empty() || !listing.snapshots.is_empty() || !listing.removed.is_empty();
+        has_data |= has_files;
+
+        // Without other files, `committed` still shows how long the log was.
+        if has_files || dir.join(committed::FILE_NAME).is_file() {
+            directories.push(read_directory(&dir, listing, on_file)?);
+        }
+    }
+
+    if has_data { Ok(directories) } else { Err(ReadError::NoData) }
+}
+
+/// Returns `roots` and all directories below them, each only once. Follows symbolic links.
+fn find_directories(roots: &[PathBuf]) -> Result<Vec<PathBuf>, ReadError> {
+    let mut found = Vec::new();
+    let mut real_paths = BTreeSet::new();
+    let mut unvisited = roots.to_vec();
+
+    while let Some(dir) = unvisited.pop() {
+        let real_path = dir.canonicalize().map_err(error_at(&dir))?;
+        let is_new = real_paths.insert(real_path);
+        if !is_new {
+            continue;
+        }
+
+        for entry in fs::read_dir(&dir).map_err(error_at(&dir))? {
+            let path = entry.map_err(error_at(&dir))?.path();
+            // This fails for a broken link, which may have led to a node's directory.
+            let metadata = fs::metadata(&path).map_err(error_at(&path))?;
+            if metadata.is_dir() {
+                unvisited.push(path);
+            }
+        }
+        found.push(dir);
+    }
+
+    found.sort();
+    Ok(found)
+}
+
+fn read_directory(dir: &Path, mut listing: Listing, on_file: &dyn Fn(&Path)) -> Result<Salvaged, ReadError> {
+    check_format(dir)?;
+    listing.snapshots.sort();
+    listing.wals.sort();
+    listing.removed.sort();
+
+    let mut reader = DirectoryReader { dir: Arc::from(dir), on_file, damaged_files: Vec::new() };
+    let committed = reader.read_committed()?;
+    let mut wal = reader.read_log_files(listing.wals.iter().copied().map(wal_name))?;
+    let removed = reader.read_log_files(listing.removed.iter().copied().map(removed_name))?;
+
+    let mut snapshots = Vec::new();
+    for &number in &listing.snapshots {
+        snapshots.extend(reader.read_snapshot(number)?);
+    }
+
+    // A node writes `wal.N` before `snapshot.N`.
+    if let Some(&number) = listing.snapshots.last()
+        && listing.wals.iter().all(|wal_number| *wal_number < number)
+    {
+        reader.note_damage(&wal_name(number), "the file is missing");
+        wal.is_end_damaged = true;
+    }
+
+    Ok(Salvaged { dir: reader.dir, snapshots, wal, removed, committed, damaged_files: reader.damaged_files })
+}
+
+/// Fails for a directory of a newer format. The older formats are recognized by their contents.
+fn check_format(dir: &Path) -> Result<(), ReadError> {
+    let bytes = read_optional_file(&dir.join(format::FILE_NAME))?;
+    match format::parse_version(&bytes) {
+        Some(version) if version > format::FORMAT => Err(ReadError::NewerFormat { dir: dir.to_owned(), version }),
+        _ => Ok(()),
+    }
+}
+
+fn read_file(path: &Path) -> Result<Vec<u8>, ReadError> {
+    File::open(path).and_then(directory::read_reported_length).map_err(error_at(path))
+}
+
+/// Returns no bytes if the file does not exist.
+fn read_optional_file(path: &Path) -> Result<Vec<u8>, ReadError> {
+    match read_file(path) {
+        Err(ReadError::Io { error, .. }) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        result => result,
+    }
+}
+
+struct DirectoryReader<'a> {
+    dir: Arc<Path>,
+    on_file: &'a dyn Fn(&Path),
+    damaged_files: Vec<DamagedFile>,
+}
+
+impl DirectoryReader<'_> {
+    fn read(&self, name: &str) -> Result<Vec<u8>, ReadError> {
+        let path = self.dir.join(name);
+        (self.on_file)(&path);
+        read_file(&path)
+    }
+
+    fn note_damage(&mut self, name: &str, problem: impl Into<String>) {
+        self.damaged_files.push(DamagedFile { path: self.dir.join(name), problem: problem.into() });
+    }
+
+    fn read_committed(&mut self) -> Result<Option<LogEnd>, ReadError> {
+        let bytes = read_optional_file(&self.dir.join(committed::FILE_NAME))?;
+
+        let commit = committed::decode(&bytes, &Persistent::default()).commit;
+        if commit.is_none() && !bytes.is_empty() {
+            self.note_damage(committed::FILE_NAME, "the file has no valid checksum");
+        }
+        Ok(commit)
+    }
+
+    /// A snapshot has only one checksum, so any damage makes all of it unusable.
+    fn read_snapshot(&mut self, number: u64) -> Result<Option<Snapshot>, ReadError> {
+        let name = snapshot_name(number);
+        let original = self.read(&name)?;
+
+        let parsed = match format::upgrade_snapshot(Path::new(&name), &original) {
+            Ok(converted) => {
+                let mut bytes = converted.as_deref().unwrap_or(&original);
+                snapshot::read(&mut bytes).map_err(|error| error.to_string())
+            }
+            Err(error) => Err(error.what),
+        };
+
+        match parsed {
+            Ok((meta, store)) => Ok(Some(Snapshot { dir: self.dir.clone(), meta, store })),
+            Err(problem) => {
+                self.note_damage(&name, format!("skipped the whole file ({problem})"));
+                Ok(None)
+            }
+        }
+    }
+
+    fn read_log_files(&mut self, names: impl Iterator<Item = String>) -> Result<Records, ReadError> {
+        let mut records = Records::default();
+        for name in names {
+            let bytes = self.read(&name)?;
+
+            let problem = match records.add_file(trim_trailing_nuls(&bytes))[..] {
+                [] if records.is_end_damaged => "the file is cut off".to_string(),
+                [] => continue,
+                [line] => format!("skipped line {line}"),
+                [first, ref others @ ..] => format!("skipped line {first}, and {} more", others.len()),
+            };
+            self.note_damage(&name, problem);
+        }
+        Ok(records)
+    }
+}
+
+impl Records {
+    /// Adds the intact records of a log file. Returns the numbers of its damaged lines.
+    fn add_file(&mut self, bytes: &[u8]) -> Vec<usize> {
+        let mut damaged_lines = Vec::new();
+        let mut last_position = None;
+
+        for (line_number, line) in (1..).zip(bytes.split_inclusive(|byte| *byte == b'\n')) {
+            last_position = self.add_line(line);
+            if last_position.is_some() {
+                continue;
+            }
+            damaged_lines.push(line_number);
+
+            // A damaged newline joins two lines, of which the second may be intact.
+            if let Some((offset, _)) = find_later_record(line, FIRST_BATCH) {
+                last_position = self.add_line(&line[offset..]);
+            }
+        }
+
+        self.is_end_damaged = last_position.is_none_or(|position| position.pos != position.count);
+        damaged_lines
+    }
+
+    /// Adds the record of a line, and returns its position. Returns `None` if the line is damaged.
+    fn add_line(&mut self, line: &[u8]) -> Option<RecordPosition> {
+        let line = line.strip_suffix(b"\n").unwrap_or(line);
+        let (position, text) = check_line(line).ok()?;
+
+        // This record of format 1 holds no data of a client.
+        if text.starts_with(format::V1_RECORD_PREFIX) {
+            return Some(position);
+        }
+
+        match parse_line(text).ok()? {
+            WalLine::Owner(owner) => self.owner = Some(owner),
+            WalLine::Record(record) => self.records.push(record),
+        }
+        Some(position)
+    }
+}

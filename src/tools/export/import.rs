@@ -1,0 +1,272 @@
+//! Parses and checks an exported file, and turns it into the writes that import it.
+//!
+//! The user may have edited the file, so the parser ignores blank lines, indentation and comments. It also ignores the
+//! fields that a snapshot has in these lines, so that they can be pasted from one.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, Read};
+use std::sync::Arc;
+
+use super::limits::TrialStore;
+use super::write::{ENCODING_SAMPLE, HEADER, VERSION};
+use crate::store::limits::{MAX_KEPT_BYTES, MAX_KEYS, MAX_LIST_BYTES, MAX_LIST_VALUES};
+use crate::text::utf16::in_utf8;
+use crate::text::{TextError, Tokens, number, quote, shorten};
+use crate::tools::session::change::Change;
+use crate::types::{ClientId, EntryId, KeyWrite, LOG_KEY, MAX_TEXT_BYTES, MAX_VALUES, WriteKind};
+use crate::wire::MAX_LINE_BYTES;
+use crate::wire::entry::read_key;
+
+pub(super) const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+const FNV_PRIME: u64 = 0x100_0000_01b3;
+
+/// The data of a valid and complete file.
+#[derive(Debug, Default, PartialEq)]
+pub struct Import {
+    pub strings: Vec<Arc<str>>,
+    pub lists: BTreeMap<Arc<str>, Vec<Arc<str>>>,
+}
+
+#[derive(Debug, PartialEq)]
+pub enum ParseError {
+    Empty,
+    /// The file has no line `end`.
+    Cut,
+    Line {
+        number: usize,
+        problem: String,
+    },
+}
+
+impl Import {
+    /// Reads UTF-8, or UTF-16 with a byte order mark.
+    pub fn parse(input: impl Read) -> Result<Import, ParseError> {
+        let mut input = in_utf8(input);
+        let mut parser = Parser::default();
+
+        let mut line = Vec::new();
+        for number in 1.. {
+            line.clear();
+            let read_result = input.by_ref().take(MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
+            let length = read_result.map_err(|error| ParseError::Line { number, problem: error.to_string() })?;
+            if length == 0 {
+                break;
+            }
+
+            let is_unfinished = !line.ends_with(b"\n");
+            if is_unfinished && length == MAX_LINE_BYTES {
+                return Err(ParseError::Line { number, problem: format!("longer than {MAX_LINE_BYTES} bytes") });
+            }
+            match parser.add_line(number, &line) {
+                Ok(()) => {}
+                Err(_) if is_unfinished && parser.stage == Stage::Data => return Err(ParseError::Cut),
+                Err(TextError(problem)) => return Err(ParseError::Line { number, problem }),
+            }
+        }
+
+        parser.finish()
+    }
+
+    /// Returns the writes that import the data, in order.
+    pub fn changes(&self) -> impl Iterator<Item = Change> {
+        let appends = self.strings.iter().cloned().map(Change::Append);
+        appends.chain(self.lists.iter().flat_map(|(key, values)| list_changes(key, values)))
+    }
+
+    /// Returns the session for the writes. It is a hash of them, so the nodes take every further import of the same
+    /// data for a retry.
+    pub fn session(&self) -> ClientId {
+        let mut hash = FNV_OFFSET_BASIS;
+        let mut line = String::new();
+        for change in self.changes() {
+            line.clear();
+            change.format_into(&mut line);
+            line.push('\n');
+            hash = fnv1a(hash, line.as_bytes());
+        }
+
+        // An empty cluster has evicted no session, so it accepts one that is as old as the log.
+        ClientId { born: 0, nonce: hash }
+    }
+}
+
+/// Continues `hash` over `bytes`, with the 64-bit FNV-1a of G. Fowler, L. C. Noll and K.-P. Vo. The hasher of std
+/// would not do, because it may change between two releases of Rust.
+pub(super) fn fnv1a(mut hash: u64, bytes: &[u8]) -> u64 {
+    for byte in bytes {
+        hash = (hash ^ u64::from(*byte)).wrapping_mul(FNV_PRIME);
+    }
+    hash
+}
+
+/// Returns a `put` with as many values as fit into one entry, and an `append-to` for each further entry.
+fn list_changes(key: &Arc<str>, values: &[Arc<str>]) -> Vec<Change> {
+    let new_write = |kind| KeyWrite { kind, key: key.clone(), values: Vec::new(), plain: false };
+
+    let mut changes = Vec::new();
+    let mut write = new_write(WriteKind::Put);
+    let mut bytes = key.len();
+    for value in values {
+        if write.values.len() == MAX_VALUES || bytes + value.len() > MAX_TEXT_BYTES {
+            changes.push(Change::Write(Arc::new(write)));
+            write = new_write(WriteKind::Append);
+            bytes = key.len();
+        }
+
+        bytes += value.len();
+        write.values.push(value.clone());
+    }
+
+    changes.push(Change::Write(Arc::new(write)));
+    changes
+}
+
+#[derive(Default, PartialEq)]
+enum Stage {
+    #[default]
+    BeforeHeader,
+    Data,
+    AfterEnd,
+}
+
+#[derive(Default)]
+struct Parser {
+    stage: Stage,
+    strings: Vec<Arc<str>>,
+    /// In the order of the file.
+    lists: Vec<List>,
+}
+
+struct List {
+    line_number: usize,
+    key: Arc<str>,
+    values: Vec<Arc<str>>,
+}
+
+impl Parser {
+    fn add_line(&mut self, line_number: usize, bytes: &[u8]) -> Result<(), TextError> {
+        let Ok(line) = str::from_utf8(bytes) else { return Err(TextError("expected UTF-8".to_string())) };
+        // Some Windows programs start a file with a byte order mark.
+        let line = line.trim_start_matches('\u{feff}').trim();
+        if is_blank_or_comment(line) {
+            return Ok(());
+        }
+
+        match self.stage {
+            Stage::BeforeHeader => self.read_header(line),
+            Stage::Data => self.read_item(line_number, line),
+            Stage::AfterEnd => Err(TextError(format!("expected nothing after `end`, found {}", shorten(line)))),
+        }
+    }
+
+    fn read_header(&mut self, line: &str) -> Result<(), TextError> {
+        let version = line.strip_prefix(HEADER).and_then(|rest| number(rest.trim_start()));
+        match version {
+            Some(VERSION) => {
+                self.stage = Stage::Data;
+                Ok(())
+            }
+            Some(version) if version > VERSION => {
+                Err(TextError(format!("the file has version {version}, so it needs a newer client")))
+            }
+            _ => Err(TextError(format!("expected `{HEADER} {VERSION}`, found {}", shorten(line)))),
+        }
+    }
+
+    fn read_item(&mut self, line_number: usize, line: &str) -> Result<(), TextError> {
+        let mut tokens = Tokens::new(line);
+        match tokens.take_kind() {
+            "string" => self.strings.push(read_string(&mut tokens)?),
+            "key" => self.lists.push(List { line_number, key: read_list_key(&mut tokens)?, values: Vec::new() }),
+            "value" => self.read_value(&mut tokens)?,
+            "encoding" => check_encoding(&mut tokens)?,
+            "end" => self.stage = Stage::AfterEnd,
+            word => return Err(tokens.unknown(&["string", "key", "value", "end"], word)),
+        }
+
+        if is_blank_or_comment(tokens.peek_rest().trim_start()) { Ok(()) } else { tokens.end() }
+    }
+
+    fn read_value(&mut self, tokens: &mut Tokens) -> Result<(), TextError> {
+        let Some(list) = self.lists.last_mut() else { return Err(tokens.error("a value needs a `key` line above it")) };
+
+        // An entry must have room for the key and the value.
+        let value = read_text(tokens, "the value", MAX_TEXT_BYTES - list.key.len())?;
+        list.values.push(value);
+        Ok(())
+    }
+
+    fn finish(self) -> Result<Import, ParseError> {
+        match self.stage {
+            Stage::BeforeHeader => return Err(ParseError::Empty),
+            Stage::Data => return Err(ParseError::Cut),
+            Stage::AfterEnd => {}
+        }
+
+        let mut store = TrialStore::new();
+        let mut lists = BTreeMap::new();
+        for List { line_number, key, values } in self.lists {
+            if lists.contains_key(&key) {
+                let problem = format!("the key {} appears twice", quote(&key));
+                return Err(ParseError::Line { number: line_number, problem });
+            }
+
+            let fits = store.put(&key, &values);
+            if !fits {
+                let problem = format!(
+                    "the key {} exceeds a limit: {MAX_LIST_VALUES} values and {MAX_LIST_BYTES} bytes per list, \
+                     {MAX_KEYS} keys, or {MAX_KEPT_BYTES} bytes in all lists",
+                    quote(&key)
+                );
+                return Err(ParseError::Line { number: line_number, problem });
+            }
+            lists.insert(key, values);
+        }
+        Ok(Import { strings: self.strings, lists })
+    }
+}
+
+fn is_blank_or_comment(text: &str) -> bool {
+    text.is_empty() || text.starts_with('#')
+}
+
+fn read_string(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
+    let has_entry_id = tokens.peek().starts_with(|c: char| c.is_ascii_digit());
+    if has_entry_id {
+        tokens.value::<EntryId>("the entry")?;
+    }
+    read_text(tokens, "the string", MAX_TEXT_BYTES)
+}
+
+fn read_list_key(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
+    let key = read_key(tokens)?;
+    if key.as_ref() == LOG_KEY {
+        return Err(tokens.error(format_args!("the key \"{LOG_KEY}\" holds the strings, so use `string` lines")));
+    }
+
+    while tokens.begins("changed=") || tokens.begins("values=") {
+        tokens.word("a field")?;
+    }
+    Ok(key)
+}
+
+fn read_text(tokens: &mut Tokens, name: &str, max_bytes: usize) -> Result<Arc<str>, TextError> {
+    let text = tokens.string(name)?;
+    if text.len() > max_bytes {
+        return Err(tokens.error(format_args!("{name} has {} bytes, at most {max_bytes} are allowed", text.len())));
+    }
+    Ok(Arc::from(text))
+}
+
+fn check_encoding(tokens: &mut Tokens) -> Result<(), TextError> {
+    let sample = tokens.string("the sample")?;
+    if sample != ENCODING_SAMPLE {
+        return Err(tokens.error(format_args!(
+            "{} has become {}, so a program has garbled all text that is not ASCII. For PowerShell, see \
+             client/docs/systems.md",
+            quote(ENCODING_SAMPLE),
+            quote(&sample)
+        )));
+    }
+    Ok(())
+}

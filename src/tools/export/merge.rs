@@ -1,0 +1,196 @@
+//! Combines the logs of all copies into one export.
+//!
+//! The most up-to-date log (§5.4.1) normally has every committed write, so its state is the result. But a wrong restore
+//! or a second cluster can leave acknowledged writes in other logs, and they look like those that a deposed leader has
+//! never committed. So they are all kept, and marked with their directory:
+//!
+//! - A string is added.
+//! - A key is added, unless the export already has it. Then the other list becomes a comment.
+//! - A write to a key becomes a comment if no log has applied it, as for a truncated entry.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::copies::{Copies, session_of};
+use super::replay::{Replay, StringWrite, is_session_query};
+use super::warning::Warning;
+use super::write::{Export, ExportedList, ExportedString, UnusedWrite};
+use crate::types::{Command, Entry, EntryId, KeyWrite, LOG_KEY, Session, WriteKind, majority};
+
+/// The first of `clusters` must have the most up-to-date log.
+pub(super) fn add_clusters(export: &mut Export, clusters: &[Copies]) {
+    for (cluster_number, copies) in clusters.iter().enumerate() {
+        let replays = replay_all(copies);
+        warn_of_losses(export, &replays);
+
+        let first_string = export.strings.len();
+        for (number, replay) in replays.iter().enumerate() {
+            let is_main_log = cluster_number == 0 && number == 0;
+            let only_in = if is_main_log { None } else { Some(replay.dir) };
+
+            add_strings(export, replay, &replays[..number], only_in);
+            add_lists(export, replay, &replays[..number], only_in);
+        }
+        add_unapplied_entries(export, copies, &replays);
+
+        export.strings[first_string..].sort_by_key(|string| string.id);
+    }
+
+    export.warn_of_additions();
+}
+
+/// Replays each log, and each snapshot that no log starts with. The most up-to-date one comes first.
+fn replay_all(copies: &Copies) -> Vec<Replay<'_>> {
+    let mut replays: Vec<Replay> = copies.logs.iter().map(|log| Replay::of_log(log, copies)).collect();
+
+    for snapshot in &copies.snapshots {
+        let is_used = replays.iter().filter_map(|replay| replay.log.snapshot).any(|used| used.meta == snapshot.meta);
+        if !is_used {
+            replays.push(Replay::of_snapshot(snapshot));
+        }
+    }
+
+    replays.sort_by_key(|replay| Reverse((replay.log.last(), replay.is_whole())));
+    replays
+}
+
+fn warn_of_losses(export: &mut Export, replays: &[Replay]) {
+    let Some(newest) = replays.first() else { return };
+
+    let mut reported_gaps = BTreeSet::new();
+    for (number, replay) in replays.iter().enumerate() {
+        let dir = replay.dir;
+        if let Some(entry) = replay.mismatch {
+            export.warnings.push(Warning::Mismatch { dir: dir.clone(), entry });
+        }
+
+        // An old copy's gaps do not matter if the newest log covers all of that copy.
+        let is_covered = number > 0 && replay.source.is_none_or(|log| newest.log.may_contain(log.end()));
+        if is_covered {
+            continue;
+        }
+
+        for gap in &replay.gaps {
+            let is_new = reported_gaps.insert((gap.start(), gap.end()));
+            if is_new {
+                export.warnings.push(Warning::Gap { dir: dir.clone(), indexes: gap.clone() });
+            }
+        }
+    }
+
+    if !is_end_on_majority(replays, newest.log.last()) {
+        let damaged_logs = replays.iter().filter_map(|replay| replay.source).filter(|log| log.is_end_damaged);
+        export.warnings.extend(damaged_logs.map(|log| Warning::LostEnd { dir: log.dir.clone() }));
+    }
+}
+
+/// Returns whether the logs of a majority of the nodes are intact at their end, and end with `last`. No later entry can
+/// then have been committed, whatever the other logs have lost.
+fn is_end_on_majority(replays: &[Replay], last: EntryId) -> bool {
+    let logs = replays.iter().filter_map(|replay| replay.source);
+    let owners = logs.filter(|log| !log.is_end_damaged && log.end() == last).filter_map(|log| log.owner);
+
+    let mut nodes = BTreeSet::new();
+    for owner in owners {
+        nodes.insert(owner.node);
+        if nodes.len() >= majority(owner.size as usize) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Adds the strings of `replay` that none of the `newer` replays has.
+fn add_strings(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: Option<&Arc<Path>>) {
+    let mut previous_id = EntryId::ZERO;
+    let mut position = 0;
+
+    for (id, text) in replay.store.strings().iter() {
+        position = if *id == previous_id { position + 1 } else { 0 };
+        previous_id = *id;
+
+        let string = StringWrite { id: *id, session: replay.session_at(*id), position, text };
+        if !newer.iter().any(|newer| newer.has_string(&string)) {
+            export.strings.push(ExportedString { id: *id, text: text.clone(), only_in: only_in.cloned() });
+        }
+    }
+}
+
+/// Adds the lists of `replay`, except those that one of the `newer` replays has, or has since changed.
+fn add_lists(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: Option<&Arc<Path>>) {
+    for (key, list) in replay.store.lists() {
+        let exported = export.keys.entry(key.clone()).or_default();
+        let Some(chosen) = &exported.list else {
+            exported.list = Some(ExportedList { values: list.values().to_vec(), only_in: only_in.cloned() });
+            continue;
+        };
+
+        let session = replay.session_at(list.changed());
+        let is_outdated = newer.iter().any(|newer| newer.has_key_write(key, list.changed(), session));
+        if !is_outdated && chosen.values != list.values() {
+            let values = list.values().to_vec();
+            exported.unused.push(UnusedWrite { dir: replay.dir.clone(), kind: WriteKind::Put, values });
+        }
+    }
+}
+
+/// Adds the writes of the entries that are in no replayed log, unless a replay has applied them in another entry.
+fn add_unapplied_entries(export: &mut Export, copies: &Copies, replays: &[Replay]) {
+    let mut added = BTreeSet::new();
+
+    for log in &copies.logs {
+        for entry in log.entries.values().chain(&log.truncated) {
+            let is_replayed = replays.iter().any(|replay| replay.log.entries.get(&entry.id.index) == Some(&entry));
+            if is_replayed || is_session_query(entry) {
+                continue;
+            }
+
+            let is_new = added.insert(WriteId::of(entry));
+            if is_new {
+                add_entry(export, entry, &log.dir, replays);
+            }
+        }
+    }
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum WriteId {
+    Session(Session),
+    /// For a write without a session: its entry, and its command as text.
+    Entry(EntryId, String),
+}
+
+impl WriteId {
+    fn of(entry: &Entry) -> WriteId {
+        match session_of(entry) {
+            Some(session) => WriteId::Session(session),
+            None => WriteId::Entry(entry.id, entry.command.display_text()),
+        }
+    }
+}
+
+fn add_entry(export: &mut Export, entry: &Entry, dir: &Arc<Path>, replays: &[Replay]) {
+    let texts = match &entry.command {
+        Command::Append { text, .. } => std::slice::from_ref(text),
+        Command::Write { write, .. } if write.key.as_ref() == LOG_KEY => &write.values,
+        Command::Write { write, .. } => return add_key_write(export, entry, write, dir, replays),
+        Command::Noop | Command::Names(_) | Command::Readmit { .. } => return,
+    };
+
+    for (position, text) in texts.iter().enumerate() {
+        let string = StringWrite { id: entry.id, session: session_of(entry), position, text };
+        if !replays.iter().any(|replay| replay.has_string(&string)) {
+            export.strings.push(ExportedString { id: entry.id, text: text.clone(), only_in: Some(dir.clone()) });
+        }
+    }
+}
+
+fn add_key_write(export: &mut Export, entry: &Entry, write: &KeyWrite, dir: &Arc<Path>, replays: &[Replay]) {
+    let is_applied = replays.iter().any(|replay| replay.has_key_write(&write.key, entry.id, session_of(entry)));
+    if !is_applied {
+        let unused = UnusedWrite { dir: dir.clone(), kind: write.kind, values: write.values.clone() };
+        export.keys.entry(write.key.clone()).or_default().unused.push(unused);
+    }
+}

@@ -1,0 +1,81 @@
+//! What an export reports besides the data.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::disk::salvage::DamagedFile;
+use crate::text::quote;
+use crate::types::{EntryId, Index};
+
+pub enum Warning {
+    Damaged(DamagedFile),
+    /// No copy has these entries of the log in `dir`.
+    Gap {
+        dir: Arc<Path>,
+        indexes: RangeInclusive<Index>,
+    },
+    /// The log in `dir` is damaged at its end, and the other copies do not rule out that it had further writes.
+    LostEnd {
+        dir: Arc<Path>,
+    },
+    /// The node of `dir` has committed another log up to `entry` than the one that the copies give.
+    Mismatch {
+        dir: Arc<Path>,
+        entry: EntryId,
+    },
+    /// The export has this many strings and keys from `dir` that the most up-to-date log lacks.
+    OnlyIn {
+        dir: Arc<Path>,
+        count: usize,
+    },
+    /// The export has a comment with other values for this key.
+    OtherValues {
+        key: Arc<str>,
+    },
+    /// This many keys are only comments, because a new cluster would refuse them.
+    BeyondLimits {
+        count: usize,
+    },
+}
+
+impl Warning {
+    /// Returns whether the export may lack a committed write, or may have one that was never committed.
+    pub fn is_doubt(&self) -> bool {
+        // If damage has destroyed something that no other copy has, there is also another warning.
+        !matches!(self, Warning::Damaged(_))
+    }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Warning::Damaged(file) => write!(f, "{} is damaged: {}", file.path.display(), file.problem),
+            Warning::Gap { dir, indexes } if indexes.start() == indexes.end() => {
+                write!(f, "no copy has entry {} of the log in {}", indexes.start(), dir.display())
+            }
+            Warning::Gap { dir, indexes } => {
+                let (first, last) = (indexes.start(), indexes.end());
+                write!(f, "no copy has the entries {first} to {last} of the log in {}", dir.display())
+            }
+            Warning::LostEnd { dir } => {
+                write!(f, "the log in {} has lost its end, so the newest writes may be missing", dir.display())
+            }
+            Warning::Mismatch { dir, entry } => write!(
+                f,
+                "the copies do not match the log that {} has committed through {entry}, so writes may be missing",
+                dir.display()
+            ),
+            Warning::OnlyIn { dir, count } => {
+                write!(f, "strings and keys that the newest log lacks: {count}, marked \"only in {}\"", dir.display())
+            }
+            Warning::OtherValues { key } => {
+                write!(f, "the copies have other values for the key {}; they are included as comments", quote(key))
+            }
+            Warning::BeyondLimits { count } => {
+                write!(f, "keys that exceed the limits of a new cluster: {count}; they are included as comments")
+            }
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! Tests `client export` and `client import` with real nodes. `src/tools/export/tests.rs` has the rules for damaged
+//! directories and invalid files.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Output, Stdio};
+
+use crate::common::client_harness::{
+    assert_failure, assert_success, client_command, closed_pipe, run_client, unused_address, utf8,
+};
+use crate::common::{TempDir, TestCluster};
+
+fn client(cluster: &TestCluster, arguments: &[&str]) -> Output {
+    run_client(&[&cluster.peer_list()], arguments)
+}
+
+fn start_import(cluster: &TestCluster, file: &Path) -> Child {
+    let mut command = client_command(&[&cluster.peer_list()], &["import"]);
+    command.arg(file).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
+fn import(cluster: &TestCluster, file: &Path) -> Output {
+    start_import(cluster, file).wait_with_output().unwrap()
+}
+
+fn write_file(dir: &TempDir, lines: &str) -> PathBuf {
+    let path = dir.path().join("Zoë's backup.txt");
+    fs::write(&path, format!("raft-lab export 1\n{lines}end\n")).unwrap();
+    path
+}
+
+/// Returns the `string`, `key` and `value` lines of an export, without indexes and terms.
+fn data_lines(export: &Output) -> String {
+    assert_eq!(export.status.code(), Some(0), "{}", utf8(&export.stderr));
+
+    let mut lines = String::new();
+    for line in utf8(&export.stdout).lines() {
+        match line.split_once(' ') {
+            Some(("string", rest)) => lines += &format!("string {}\n", rest.split_once(' ').unwrap().1),
+            Some(("key" | "value", _)) => lines += &format!("{line}\n"),
+            _ => {}
+        }
+    }
+    lines
+}
+
+/// The strings and the list each need several pages.
+#[test]
+fn import_and_both_exports_agree() {
+    let strings: String = (0..4200).map(|number| format!("string \"{} 猫\"\n", number % 7)).collect();
+    let values: String = (0..4200).map(|number| format!("value \"{number}\"\n")).collect();
+    let lines = format!("{strings}string \"\"\nstring \"\\u{{1b}} \\\"#\\n\"\nkey \"-é\"\n{values}key \"empty\"\n");
+    let dir = TempDir::new();
+    let mut cluster = TestCluster::start(1);
+
+    assert_success(&import(&cluster, &write_file(&dir, &lines)), "imported 4202 strings and 2 keys\n");
+    let export = client(&cluster, &["export"]);
+    assert!(data_lines(&export) == lines);
+    assert!(utf8(&export.stderr).ends_with("exported 4202 strings and 2 keys\n"), "{}", utf8(&export.stderr));
+
+    cluster.kill(1);
+    let from_files = client(&cluster, &["export", cluster.data_dir(1).to_str().unwrap()]);
+    assert!(from_files.status.success() && from_files.stdout == export.stdout, "{}", utf8(&from_files.stderr));
+}
+
+#[test]
+fn repeated_import_writes_nothing_twice() {
+    let lines: String = (0..3000).map(|number| format!("string \"é{}\"\n", number % 7)).collect();
+    let dir = TempDir::new();
+    let file = write_file(&dir, &lines);
+    let mut cluster = TestCluster::start(3);
+    let leader = cluster.wait_for_leader();
+
+    let mut first = start_import(&cluster, &file);
+    cluster.wait_until("the import has begun", || cluster.committed_strings(leader)?.pop());
+    first.kill().unwrap();
+    first.wait().unwrap();
+
+    let twins = [start_import(&cluster, &file), start_import(&cluster, &file)];
+    cluster.kill(leader);
+    for twin in twins {
+        let output = twin.wait_with_output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+    assert!(data_lines(&client(&cluster, &["export"])) == lines);
+
+    let already_done = "the file's 3000 strings and 0 keys were imported before, so nothing was written";
+    assert_success(&import(&cluster, &file), &format!("{already_done}\n"));
+
+    // The user may expect this import to undo the later write.
+    cluster.append("later");
+    assert_failure(&import(&cluster, &file), 1, &[already_done, "but the cluster also has other writes\nhelp: "]);
+}
+
+#[test]
+fn import_refuses_a_bad_file_and_a_cluster_with_data() {
+    let dir = TempDir::new();
+    let cluster = TestCluster::start(1);
+    cluster.wait_for_leader();
+
+    let file = write_file(&dir, "string \"é\"\nstring é\n");
+    assert_failure(&import(&cluster, &file), 1, &["backup.txt, line 3: expected a quoted", "nothing was imported"]);
+    fs::write(&file, "raft-lab export 1\nstring \"é\"\n").unwrap();
+    assert_failure(&import(&cluster, &file), 1, &["backup.txt is cut off", "\nhelp: "]);
+    assert_failure(&client(&cluster, &["import", "-"]), 1, &["standard input is empty", "\nhelp: ", "-i"]);
+    assert_eq!(data_lines(&client(&cluster, &["export"])), "");
+
+    let file = write_file(&dir, "string \"é\"\n");
+    cluster.append("SET 5");
+    assert_failure(&import(&cluster, &file), 1, &["has the strings of the demo", "\nhelp: start a cluster"]);
+    client(&cluster, &["put", "a", "--"]);
+    assert_failure(&import(&cluster, &file), 1, &["has other data; nothing was imported\nhelp: "]);
+    assert_eq!(data_lines(&client(&cluster, &["export"])), "string \"SET 5\"\nkey \"a\"\n");
+}
+
+#[test]
+fn check_needs_no_cluster() {
+    let dir = TempDir::new();
+    let file = write_file(&dir, "string \"é\"\n");
+
+    let output = run_client(&[&unused_address()], &["import", "--check", file.to_str().unwrap()]);
+    assert_success(&output, "the file is valid, and has 1 string and 0 keys\n");
+}
+
+#[test]
+fn exit_code_tells_a_whole_export_from_a_doubtful_or_failed_one() {
+    let mut cluster = TestCluster::start(1);
+    for text in ["PAY 500", "später"] {
+        cluster.append(text);
+    }
+    cluster.kill(1);
+    let data_dir = cluster.data_dir(1);
+    let arguments = ["export", data_dir.to_str().unwrap()];
+
+    let cut_off = client_command(&[], &arguments).stdout(closed_pipe()).output().unwrap();
+    assert_failure(&cut_off, 1, &["cannot write the export"]);
+    let with_missing_dir = client(&cluster, &[arguments[0], arguments[1], "no such dir"]);
+    assert_failure(&with_missing_dir, 1, &["cannot read no such dir: "]);
+    assert!(with_missing_dir.stdout.is_empty());
+
+    let wal = fs::read_to_string(data_dir.join("wal.1")).unwrap();
+    fs::write(data_dir.join("wal.1"), wal.replace("PAY 500", "PAY 900")).unwrap();
+    let output = client(&cluster, &arguments);
+    let (stdout, stderr) = (utf8(&output.stdout), utf8(&output.stderr));
+    assert_eq!(output.status.code(), Some(3), "{stderr}");
+    assert!(!stdout.contains("PAY") && stdout.ends_with(" \"später\"\nend\n"), "{stdout}");
+    for part in ["wal.1 is damaged: skipped line ", "no copy has entry ", "1 string and 0 keys, but check the"] {
+        assert!(stderr.contains(part), "{stderr}");
+    }
+}
+
+#[test]
+#[cfg(unix)]
+#[ignore = "needs python3"]
+fn terminal_shows_the_progress() {
+    use crate::common::terminal::Terminal;
+
+    let dir = TempDir::new();
+    let file = write_file(&dir, "string \"é\"\nkey \"a\"\n");
+    let cluster = TestCluster::start(1);
+    let data_dir = cluster.data_dir(1);
+
+    for (arguments, progress, last_line) in [
+        (&["import", file.to_str().unwrap()][..], "2 of 2 writes done", "imported 1 string and 1 key"),
+        (&["export"], "1 string read", "exported 1 string and 1 key"),
+        (&["export", data_dir.to_str().unwrap()], "reading wal.1", "exported 1 string and 1 key"),
+    ] {
+        let mut terminal = Terminal::start(&[&["--cluster", &cluster.peer_list()], arguments].concat());
+        terminal.wait_for_row(0, &[last_line]);
+        terminal.wait_for_exit();
+
+        assert!(terminal.raw_output().contains(progress), "{}", terminal.raw_output());
+        assert!(!terminal.rows().concat().contains(progress), "{:#?}", terminal.rows());
+    }
+}
