@@ -118,31 +118,34 @@ pub fn run_manual_command(command: &str, dir: &str) -> String {
 
 /// How a command of the manual may start, unless it is one of Compose. Each reaches only the current directory, or a
 /// container that belongs to the test cluster, as [`ComposeCluster::start`] has checked.
-const CONFINED_COMMANDS: [&str; 10] = [
+const CONFINED_COMMANDS: [&str; 8] = [
     "docker cp node_",
-    "docker cp backup_",
     "docker container start node_",
     "docker container stop node_",
     "docker exec lab ",
     "docker exec -i lab ",
     "docker run --rm -l com.docker.compose.project --volumes-from node_",
-    "mkdir rescue",
-    "ls rescue/",
-    "cat rescue/",
+    r#"docker run --rm -l com.docker.compose.project -u 0 -v "${PWD}:/w:ro" -w /w raft-lab client "#,
+    "mkdir ",
 ];
 
-/// Runs each line of a code block of the manual in `dir`, with the test cluster's timers and ports. Returns the output
-/// of the last line. A block may delete volumes, so this accepts only commands that cannot reach those of another
-/// project.
+/// Runs each line of a code block of the manual in `dir`, with the test cluster's timers and ports. Each must succeed.
+/// Returns the output of the last line. A block may delete volumes, so this accepts only commands that cannot reach
+/// those of another project.
 pub fn run_manual_block(block: &str, dir: &Path) -> String {
     let mut output = String::new();
-    for line in block.lines() {
-        let mut command = match Vec::from_iter(line.split(' '))[..] {
-            ["docker", "compose", subcommand, ref arguments @ ..] if !subcommand.starts_with('-') => {
-                let file = concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml");
-                compose(&[&["-f", file, subcommand], arguments].concat())
+    for line in block.lines().map(|line| line.trim_end_matches(" &&")) {
+        let mut command = match line.strip_prefix("docker compose ") {
+            Some(arguments) if !arguments.starts_with('-') => {
+                // The shell gets the words of the test's Compose command as its arguments.
+                let compose = compose(&["-f", concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml")]);
+                let mut command = command_without_settings("sh");
+                command.args(["-c", &format!(r#""$@" {arguments}"#), "sh"]);
+                command.arg(compose.get_program()).args(compose.get_args());
+                command.envs(compose.get_envs().filter_map(|(name, value)| Some((name, value?))));
+                command
             }
-            _ if line.split(" | ").all(is_confined) => {
+            _ if is_confined(line) => {
                 let mut command = Command::new("sh");
                 command.args(["-c", line]);
                 command
@@ -154,9 +157,10 @@ pub fn run_manual_block(block: &str, dir: &Path) -> String {
     output
 }
 
-fn is_confined(command: &str) -> bool {
-    let starts_another_command = command.contains([';', '&', '|', '`', '$']);
-    !starts_another_command && CONFINED_COMMANDS.iter().any(|start| command.starts_with(start))
+fn is_confined(line: &str) -> bool {
+    let command = line.trim_start_matches("(set -C; ");
+    let mut rests = CONFINED_COMMANDS.iter().filter_map(|start| command.strip_prefix(start));
+    rests.any(|rest| !rest.contains([';', '&', '|', '`', '$']))
 }
 
 pub fn is_compose_1() -> bool {

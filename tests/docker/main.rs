@@ -147,7 +147,7 @@ fn five_node_cluster_works() {
 #[test]
 #[ignore = "needs Docker"]
 fn cluster_can_be_rebuilt_after_compose_down() {
-    run_on_fresh_cluster(&THREE_NODES, &[data::rebuild_keeps_strings_and_keys]);
+    run_on_fresh_cluster(&THREE_NODES, &[data::rebuild_keeps_strings_and_keys, data::directories_can_be_put_back]);
 }
 
 /// Grades two submissions with the commands from client/docs/teachers.md. Only the checks named `votes` are run.

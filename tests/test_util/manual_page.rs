@@ -31,6 +31,12 @@ impl Page {
     }
 }
 
+/// Returns a block that uses the variable `NODE`, with the name of the given node in its place.
+pub fn for_node(block: &str, node: usize) -> String {
+    let name = format!("node_{node}");
+    block.trim_start_matches("NODE=node_3\n").replace("${NODE}", &name).replace("$NODE", &name)
+}
+
 pub fn code_blocks(text: &str) -> Vec<String> {
     text.split("```").skip(1).step_by(2).map(|block| block.trim().to_owned()).collect()
 }

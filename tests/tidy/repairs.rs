@@ -8,7 +8,7 @@ use crate::rust_source::non_test_code;
 const PAGE: &str = "client/docs/data.md";
 
 /// The words by which a user finds a message in the page.
-const WORDS_OF_MESSAGES: [&str; 17] = [
+const WORDS_OF_MESSAGES: [&str; 22] = [
     "connected with unknown disk",
     "expects this node to have disk",
     "this node has lost synced data and cannot start",
@@ -24,8 +24,13 @@ const WORDS_OF_MESSAGES: [&str; 17] = [
     "These nodes are not one cluster",
     "has a conflicting log",
     "while the node was running",
-    "not ready",
-    "not shown",
+    "but check the warnings",
+    "is damaged",
+    "no copy has",
+    "has lost its end",
+    "do not match",
+    "other values for the key",
+    "exceed the limits",
 ];
 
 #[test]

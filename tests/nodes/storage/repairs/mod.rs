@@ -5,11 +5,12 @@
 //! - `page` finds the commands of a step, and `shell` runs them. It imitates the Docker commands with node processes.
 //!   `tests/docker/data.rs` runs them with Docker itself.
 //! - `verdict` looks for each write afterwards.
-//! - `without_docker` tests the commands that replace Docker's, including those of `client/docs/backup.md`.
+//! - `backups` follows `client/docs/backup.md`, and tests the commands that replace Docker's.
 //!
 //! A seed fixes the writes and the damage, but not the timing. So the same seed can lead to either repair.
 
 mod accident;
+mod backups;
 #[path = "../../../test_util/manual_page.rs"]
 mod page;
 mod plan;
@@ -18,22 +19,19 @@ mod shell;
 mod status;
 mod user;
 mod verdict;
-mod without_docker;
 mod writes;
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use raft_lab::text::random::Random;
 
+use crate::common::manual;
 use crate::common::sample::{is_full_run, test_seed};
-use crate::common::{TestCluster, manual};
 use accident::Accident;
 use page::Page;
 use plan::{Damage, Plan};
-use shell::Shell;
 use user::{Repair, User};
-use verdict::{Finding, read_all_files};
+use verdict::{Files, Finding};
 
 /// What has happened in one run.
 #[derive(Debug)]
@@ -45,10 +43,11 @@ struct Outcome {
 
 fn run(plan: &Plan, page: &Page) -> Outcome {
     let Accident { mut shell, writes, old_directories } = Accident::cause(plan);
+    shell.pastes_twice = plan.pastes_twice;
     let mut user = User { shell: &mut shell, page, plan, writes: &writes, old_directories };
 
     let choice = user.choose_repair();
-    let files_before = user.shell.while_nodes_are_paused(read_all_files);
+    let files_before = user.shell.while_nodes_are_paused(Files::read);
     let repair = user.repair(choice);
 
     let findings = verdict::look_for_writes(&mut user, repair, &files_before);
@@ -111,61 +110,30 @@ fn check_for_last_writes_leads_to_rebuild() {
 
     let outcome = run(&plan, &Page::repairs());
     assert_eq!(outcome.repair, Repair::Rebuild);
-    assert_eq!(kinds_of_findings(&outcome), [Finding::InSearchOfKeys], "{outcome:?}");
+    assert_eq!(kinds_of_findings(&outcome), [Finding::Damaged], "{outcome:?}");
 }
 
-/// node_2 has missed the last writes, and is the only node that can still show anything.
-fn plan_with_outdated_survivor() -> Plan {
-    let damages = BTreeMap::from([(1, Damage::CorruptChecksums), (3, Damage::CorruptChecksums)]);
-    Plan { node_behind: Some(2), runs_compose_down: true, ..Plan::new(3, damages) }
-}
-
-/// All strings are in the new cluster. Only the values that node_2 has missed are left to the last step.
-#[test]
-#[ignore = "long, needs bash"]
-fn rebuild_recovers_strings_that_no_node_shows() {
-    let outcome = run(&plan_with_outdated_survivor(), &Page::repairs());
-
-    assert_eq!(kinds_of_findings(&outcome), [Finding::InSearchOfKeys], "{outcome:?}");
-}
-
-/// `client append --key log é é` stores both strings in one entry, so `client log` prints two equal lines.
-#[test]
-#[ignore = "needs bash"]
-fn rebuild_keeps_equal_strings_of_one_entry() {
-    let mut shell = Shell::new(TestCluster::new_stopped(3, &[]));
-    let rescue = shell.dir().join("rescue");
-    let older_log = "2@1 \"é\"\n2@1 \"é\"\n";
-    let newer_log = format!("{older_log}3@1 \"é\"\n");
-    fs::create_dir(&rescue).unwrap();
-    fs::write(rescue.join("saved_1.txt"), older_log).unwrap();
-    fs::write(rescue.join("saved_2.txt"), &newer_log).unwrap();
-
-    shell.run(&Page::repairs().step("Rebuild the cluster", 5)[0]);
-    assert_eq!(fs::read_to_string(rescue.join("committed.txt")).unwrap(), newer_log);
-}
-
-/// Returns the page with a deliberate mistake, to show that the tests would notice it.
-fn page_without_lines_with(part: &str) -> Page {
-    let Page(text) = Page::repairs();
-    assert!(text.contains(part), "the page lacks {part:?}");
-    Page(text.split_inclusive('\n').filter(|line| !line.contains(part)).collect())
+/// Only node_3 has an intact log.
+fn plan_with_one_complete_log() -> Plan {
+    let damages = BTreeMap::from([(1, Damage::CorruptChecksums), (2, Damage::CorruptChecksums)]);
+    Plan { runs_compose_down: true, ..Plan::new(3, damages) }
 }
 
 #[test]
 #[ignore = "long, needs bash"]
-fn rebuild_without_the_copy_destroys_writes() {
-    let page = page_without_lines_with(":/data rescue/node_");
-    let outcome = run(&plan_with_outdated_survivor(), &page);
+fn rebuild_recovers_everything_even_if_each_step_is_pasted_twice() {
+    let plan = Plan { has_retry: true, pastes_twice: true, ..plan_with_one_complete_log() };
+    let outcome = run(&plan, &Page::repairs());
 
-    assert_eq!(kinds_of_findings(&outcome), [Finding::Destroyed], "{outcome:?}");
+    assert!(outcome.findings.is_empty(), "{outcome:?}");
 }
 
+/// A deliberate mistake in the page shows that the tests would notice one.
 #[test]
 #[ignore = "long, needs bash"]
-fn rebuild_without_the_search_misses_strings() {
-    let page = page_without_lines_with("(string|");
-    let outcome = run(&plan_with_outdated_survivor(), &page);
+fn rebuild_without_one_copy_misses_writes() {
+    let page = Page(Page::repairs().0.replace("docker cp node_3:/data rescue/node_3", ""));
+    let outcome = run(&plan_with_one_complete_log(), &page);
 
-    assert_eq!(kinds_of_findings(&outcome), [Finding::InSearchOfKeys, Finding::Missing], "{outcome:?}");
+    assert_eq!(kinds_of_findings(&outcome), [Finding::Missing], "{outcome:?}");
 }

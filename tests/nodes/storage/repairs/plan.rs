@@ -55,6 +55,8 @@ pub struct Plan {
     pub late_nodes: Vec<usize>,
     /// Whether the user removes the containers before the repair.
     pub runs_compose_down: bool,
+    /// Whether the user runs each step of the repair twice.
+    pub pastes_twice: bool,
     /// The user believes, perhaps wrongly, that only these nodes have lost their data. If there are none, the user
     /// rebuilds the cluster at once.
     pub suspects: Vec<usize>,
@@ -73,6 +75,7 @@ impl Plan {
             writes_after_damage: false,
             late_nodes: Vec::new(),
             runs_compose_down: false,
+            pastes_twice: false,
             suspects: Vec::new(),
         }
     }
@@ -103,6 +106,7 @@ impl Plan {
             writes_after_damage: rng.one_in(2),
             late_nodes,
             runs_compose_down: rng.one_in(4),
+            pastes_twice: rng.one_in(3),
             suspects,
         }
     }

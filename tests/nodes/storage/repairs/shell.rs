@@ -12,8 +12,18 @@ use crate::storage::missing_entry::kill_all;
 const DELETE_DATA: (&str, &str) =
     ("run --rm -l com.docker.compose.project --volumes-from ", " raft-lab find /data -mindepth 1 -delete");
 
+/// The ways in which the manual runs the client in a container.
+const BEFORE_CLIENT: [&str; 4] = [
+    "docker exec lab ",
+    "docker exec -i lab ",
+    "docker compose run --rm -T ",
+    "docker run --rm -l com.docker.compose.project -u 0 -v \"${PWD}:/w:ro\" -w /w raft-lab ",
+];
+
 pub struct Shell {
     pub cluster: TestCluster,
+    /// If set, each block runs twice.
+    pub pastes_twice: bool,
     temp_dir: TempDir,
     /// False after `docker compose down`.
     has_containers: bool,
@@ -22,7 +32,13 @@ pub struct Shell {
 
 impl Shell {
     pub fn new(cluster: TestCluster) -> Shell {
-        let shell = Shell { cluster, temp_dir: TempDir::new(), has_containers: true, is_lab_running: true };
+        let shell = Shell {
+            cluster,
+            pastes_twice: false,
+            temp_dir: TempDir::new(),
+            has_containers: true,
+            is_lab_running: true,
+        };
         fs::create_dir(shell.dir()).unwrap();
         shell
     }
@@ -32,43 +48,56 @@ impl Shell {
         self.temp_dir.path().join("Zoë's lab")
     }
 
-    /// Runs a code block. Returns what the commands after the last imitated one have printed to standard output.
+    pub fn read_file(&self, name: &str) -> String {
+        fs::read_to_string(self.dir().join(name)).unwrap_or_default()
+    }
+
+    /// Runs a code block. Returns what its last command has printed to standard output.
     pub fn run(&mut self, block: &str) -> String {
-        let mut script = String::new();
+        let stdout = self.run_once(block);
+        if self.pastes_twice {
+            self.run_once(block);
+        }
+        stdout
+    }
+
+    fn run_once(&mut self, block: &str) -> String {
+        let mut stdout = String::new();
         for line in block.lines() {
-            match line.strip_prefix("docker ") {
-                Some(command) if !command.starts_with("exec ") => {
-                    self.run_in_bash(&script);
-                    script.clear();
-                    self.imitate_docker(command);
-                }
-                _ => script += &format!("{line}\n"),
+            let command = line.trim_end_matches(" &&");
+            if let Some(arguments) = command.strip_prefix("docker ")
+                && !command.contains(" client ")
+            {
+                self.imitate_docker(arguments);
+                continue;
+            }
+
+            let output = self.run_in_bash(command);
+            stdout = String::from_utf8_lossy(&output.stdout).into_owned();
+            if !output.status.success() && line.ends_with(" &&") {
+                break;
             }
         }
-
-        String::from_utf8_lossy(&self.run_in_bash(&script).stdout).into_owned()
+        stdout
     }
 
     /// Runs a script in which `$DIR` is the directory with the directories of all nodes.
     pub fn run_in_bash(&self, script: &str) -> Output {
-        assert!(self.is_lab_running || !script.contains("docker exec "), "the container lab is not running: {script}");
-        let script = script.replace("docker exec lab ", "").replace("docker exec -i lab ", "");
+        let may_fail = script.contains("> running.txt");
+        let needs_lab = script.contains("docker exec ") && !may_fail;
+        assert!(self.is_lab_running || !needs_lab, "the container lab is not running: {script}");
+
+        let script = BEFORE_CLIENT.iter().fold(script.to_owned(), |script, prefix| script.replace(prefix, ""));
         let client_function = r#"client() { "$CLIENT" --timeout "$SECONDS_TO_WAIT" "$@"; }"#;
 
         let mut bash = clean_command("bash");
         bash.arg("-c").arg(format!("{client_function}\n{script}"));
         bash.env("CLIENT", binary_path("client")).env("CLUSTER", self.cluster.peer_list());
-        bash.env("SECONDS_TO_WAIT", self.client_timeout(&script));
+        // A user waits 30 s for a cluster that no longer answers. The test need not.
+        bash.env("SECONDS_TO_WAIT", if may_fail { "1" } else { "30" });
         bash.env("DIR", self.cluster.data_dir(1).parent().unwrap());
         bash.env("LANG", "C.UTF-8");
         bash.current_dir(self.dir()).stdin(Stdio::null()).output().unwrap()
-    }
-
-    /// A user waits 30 s for a node that cannot show its local copy. The test need not.
-    fn client_timeout(&self, script: &str) -> &'static str {
-        let is_readable = |node| self.cluster.committed_strings(node).is_some();
-        let is_hopeless = script.contains(" --node ") && !self.cluster.running_nodes().into_iter().any(is_readable);
-        if is_hopeless { "0.1" } else { "30" }
     }
 
     /// `command` is the text after `docker`.
@@ -78,17 +107,20 @@ impl Shell {
         self.has_containers = true;
 
         if let Some(container) = command.strip_prefix(DELETE_DATA.0).and_then(|rest| rest.strip_suffix(DELETE_DATA.1)) {
-            let dir = self.dir_of_stopped_node(container);
-            fs::remove_dir_all(&dir).unwrap();
-            fs::create_dir(&dir).unwrap();
+            for file in fs::read_dir(self.dir_of_stopped_node(container)).unwrap() {
+                fs::remove_file(file.unwrap().path()).unwrap();
+            }
             return;
         }
 
         match Vec::from_iter(command.split(' '))[..] {
             ["compose", "up", "--no-start", "--no-recreate"] => {}
             ["compose", "up", "-d", ref containers @ ..] => {
+                let is_new_start = self.cluster.running_nodes().is_empty();
                 self.start_containers(containers);
-                self.cluster.start_first_election();
+                if is_new_start {
+                    self.cluster.start_first_election();
+                }
             }
             ["compose" | "container", "start", ref containers @ ..] => self.start_containers(containers),
             ["compose", "stop"] => self.stop_all_containers(),

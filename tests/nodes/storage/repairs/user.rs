@@ -1,5 +1,5 @@
 //! Follows the steps of `client/docs/data.md` as a user would. All commands come from the page. The code here does what
-//! the text between them asks for, such as checking the output of `status`, or editing a file.
+//! the text between them asks for, such as checking the output of `status`.
 //!
 //! This file chooses the repair, and follows "A lost disk". `rebuild.rs` follows "Rebuild the cluster".
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_lab::types::LOG_KEY;
 
-use super::page::Page;
+use super::page::{Page, for_node};
 use super::plan::Plan;
 use super::shell::Shell;
 use super::status::Status;
@@ -32,7 +32,7 @@ pub struct User<'a> {
     pub plan: &'a Plan,
     /// What the user remembers having written.
     pub writes: &'a Writes,
-    /// The directories that the user adds in step 1 of a rebuild.
+    /// The directories that the user adds in step 3 of a rebuild.
     pub old_directories: Vec<String>,
 }
 
@@ -91,24 +91,19 @@ impl User<'_> {
         last_writes.extend(writes_of(Origin::BeforeDamage).rfind(|write| write.key == LOG_KEY));
         last_writes.extend(writes_of(Origin::BeforeDamage).rfind(|write| write.key != LOG_KEY));
 
-        let log = self.shell.run(&self.page.step(LOST_DISK, 2)[0]);
-        for write in last_writes {
-            let list = if write.key == LOG_KEY { log.clone() } else { self.get(write.key).concat() };
-            if !list.contains(&write.quoted_text) {
-                return false;
-            }
-        }
-        true
+        self.shell.run(&self.page.step(LOST_DISK, 2)[0]);
+        let export = self.shell.read_file("before_readmit.txt");
+        last_writes.iter().all(|write| export.contains(&write.quoted_text))
     }
 
     fn readmit(&mut self) {
-        for step in 3..=5 {
+        for step in 3..=4 {
             for node in &self.plan.suspects {
-                self.shell.run(&self.page.step(LOST_DISK, step)[0].replace("_3", &format!("_{node}")));
+                self.shell.run(&for_node(&self.page.step(LOST_DISK, step)[0], *node));
             }
         }
 
-        self.old_directories.extend(self.plan.suspects.iter().map(|node| format!("old_{node}")));
+        self.old_directories.extend(self.plan.suspects.iter().map(|node| format!("old_node_{node}")));
     }
 }
 

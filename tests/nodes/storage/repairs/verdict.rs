@@ -12,10 +12,10 @@ use super::writes::{KEYS, Origin, Write};
 /// What has become of a write, unless it is in the cluster once, and in the right order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Finding {
-    /// A value that the search for writes to keys prints.
-    InSearchOfKeys,
-    /// A write whose line was damaged, and which the search for its text prints.
-    InSearchOfText,
+    /// A value that the exported file has as a comment.
+    InComment,
+    /// A write that is only in damaged lines or snapshots.
+    Damaged,
     /// A write of another cluster, which is in the copy of a readmitted node's files.
     InOldDirectory,
     /// Some file still has the write, but the page does not lead to it.
@@ -32,8 +32,8 @@ impl Finding {
     }
 }
 
-/// Returns each finding with the text of its write. `files_before` is the content of all files before the repair.
-pub fn look_for_writes(user: &mut User, repair: Repair, files_before: &str) -> Vec<(Finding, String)> {
+/// Returns each finding with the text of its write.
+pub fn look_for_writes(user: &mut User, repair: Repair, files_before: &Files) -> Vec<(Finding, String)> {
     user.shell.cluster.wait_until_all_nodes_trusted();
     user.shell.cluster.wait_for_equal_logs();
 
@@ -47,7 +47,7 @@ pub fn look_for_writes(user: &mut User, repair: Repair, files_before: &str) -> V
     for write in &user.writes.acknowledged {
         let text = &write.quoted_text;
         let count = lists[write.key].iter().filter(|listed| *listed == text).count();
-        let was_lost_before_repair = !files_before.contains(text);
+        let was_lost_before_repair = !files_before.all_text.contains(text);
 
         if count > 1 {
             findings.push((Finding::Duplicated, text.clone()));
@@ -70,29 +70,18 @@ pub fn look_for_writes(user: &mut User, repair: Repair, files_before: &str) -> V
 }
 
 /// Looks in the place that the page names for such a write.
-fn look_outside_cluster(user: &mut User, repair: Repair, write: &Write, files_before: &str) -> Finding {
+fn look_outside_cluster(user: &User, repair: Repair, write: &Write, files_before: &Files) -> Finding {
     let text = &write.quoted_text;
     if repair == Repair::Readmit {
         return if write.origin == Origin::OtherCluster { Finding::InOldDirectory } else { Finding::Missing };
     }
 
-    if !has_intact_line(files_before, text) {
-        return if user.search_for_text(text).contains(text) { Finding::InSearchOfText } else { Finding::Missing };
+    if !files_before.intact_text.contains(text) {
+        return Finding::Damaged;
     }
 
-    let is_value = write.key != LOG_KEY;
-    if is_value && user.search_for_keys().contains(text) { Finding::InSearchOfKeys } else { Finding::Missing }
-}
-
-/// Returns true if some line with the text is undamaged, apart from the checksum and the batch before its entry.
-fn has_intact_line(files: &str, text: &str) -> bool {
-    for line in files.lines().filter(|line| line.ends_with(text)) {
-        let entry = line.split_once(" entry ").map_or(line, |(_, entry)| entry);
-        if !entry.contains(char::REPLACEMENT_CHARACTER) {
-            return true;
-        }
-    }
-    false
+    let is_comment = user.shell.read_file("rescue.txt").contains(&format!("\n# value {text}\n"));
+    if is_comment { Finding::InComment } else { Finding::Missing }
 }
 
 /// Returns the first of `writes` that `strings` has before an earlier one.
@@ -108,23 +97,48 @@ fn first_string_out_of_order<'a>(writes: impl Iterator<Item = &'a Write>, string
     None
 }
 
-/// Returns the text of all files in the directories and below them.
-pub fn read_all_files(dirs: &[&Path]) -> String {
-    let mut text = String::new();
-    for dir in dirs {
+/// The contents of all files in some directories and below them.
+#[derive(Default)]
+pub struct Files {
+    all_text: String,
+    /// Without damaged lines and damaged snapshots. An accident overwrites bytes only with invalid UTF-8.
+    intact_text: String,
+}
+
+impl Files {
+    pub fn read(dirs: &[&Path]) -> Files {
+        let mut files = Files::default();
+        for dir in dirs {
+            files.add_dir(dir);
+        }
+        files
+    }
+
+    fn add_dir(&mut self, dir: &Path) {
         for file in fs::read_dir(dir).unwrap() {
             let path = file.unwrap().path();
             if path.is_dir() {
-                text += &read_all_files(&[&path]);
+                self.add_dir(&path);
                 continue;
             }
 
             // A log file ends with zero bytes, which the node has reserved.
             let bytes = fs::read(&path).unwrap();
             let used_bytes = bytes.split(|byte| *byte == 0).next().unwrap_or_default();
-            text += &String::from_utf8_lossy(used_bytes);
-            text.push('\n');
+            let text = String::from_utf8_lossy(used_bytes) + "\n";
+            self.all_text += &text;
+
+            // The checksum of a snapshot covers the whole file. A temporary file may be incomplete.
+            let is_intact = |text: &&str| !text.contains(char::REPLACEMENT_CHARACTER);
+            let is_snapshot = path.file_stem().is_some_and(|stem| stem == "snapshot");
+            let is_temporary = path.extension().is_some_and(|extension| extension == "tmp");
+            if !is_temporary && (!is_snapshot || is_intact(&text.as_ref())) {
+                self.intact_text.extend(text.lines().filter(is_intact));
+            }
         }
     }
-    text
+}
+
+pub fn read_all_files(dirs: &[&Path]) -> String {
+    Files::read(dirs).all_text
 }
