@@ -13,7 +13,7 @@ use raft_lab::wire::client::{Answer, Request};
 
 use crate::commands::{get, log};
 use crate::net::pages::{PageReader, ResponsePage, UNLIMITED_BYTES};
-use crate::terminal::container::explain_file_error;
+use crate::terminal::container::explain_file_error_with_hint;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, pluralize, print_stderr};
 
@@ -45,6 +45,7 @@ client/docs/backup.md and client/docs/data.md have the steps, also for Docker.
 };
 
 const EXIT_DOUBTFUL: u8 = 3;
+const MOUNT_HINT: &str = "See \"A backup of directories\" in client/docs/backup.md";
 
 fn choose_action(arguments: &Arguments) -> Action {
     if arguments.positional.is_empty() { Action::WithCluster(run) } else { Action::Standalone(run) }
@@ -78,9 +79,8 @@ fn report(export: &Export) -> Result<(), Failure> {
         return Ok(());
     }
 
-    print_stderr(format_args!(
-        "exported {counts}, but check the warnings\nhelp: see \"The warnings of an export\" in client/docs/data.md\n"
-    ));
+    let section = "\"The warnings of an export\" in client/docs/data.md";
+    print_stderr(format_args!("exported {counts}, but check the warnings: see {section}\n"));
     Err(Failure::AlreadyReported(EXIT_DOUBTFUL))
 }
 
@@ -98,7 +98,11 @@ fn read_directories(names: &[String], progress: &ProgressLine) -> Result<Export,
 
     result.map_err(|error| {
         Failure::Failed(match error {
-            ReadError::Io { path, error } => format!("cannot read {}: {}", path.display(), explain_file_error(&error)),
+            ReadError::Io { path, error } => format!(
+                "cannot read {}: {}\nhelp: to export the rest, name only the directories that can be read",
+                path.display(),
+                explain_file_error_with_hint(&error, MOUNT_HINT)
+            ),
             ReadError::NoData => format!(
                 "found no data of a node in {}\nhelp: a data directory has files such as wal.1",
                 names.join(", ")

@@ -16,9 +16,10 @@ use raft_lab::wire::client::{Answer, Request};
 
 use crate::commands::demo::SAMPLE_STRINGS;
 use crate::commands::export::format_counts;
+use crate::commands::get;
 use crate::net::pages::{PageReader, UNLIMITED_BYTES};
 use crate::net::writer::Writer;
-use crate::terminal::container::explain_file_error;
+use crate::terminal::container::explain_file_error_with_hint;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print_line};
 use crate::terminal::runner::Runner;
@@ -46,6 +47,8 @@ client/docs/backup.md has the steps, also for Docker.
     flags: &[("--check", None)],
     action: Action::Dynamic(choose_action),
 };
+
+const RESTORE_HELP: &str = "follow \"Restore\" in client/docs/backup.md";
 
 /// The length of each key's list, including [`LOG_KEY`] if there are strings.
 type Lengths = BTreeMap<Arc<str>, u64>;
@@ -79,12 +82,16 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         Failure::Failed(format!("{}\n{help}", failure.message()))
     })?;
 
-    let summary = if written_count == 0 && next.seq > 1 {
+    let is_repeated = next.seq > 1;
+    let summary = if is_repeated && written_count == 0 {
         format!("the file's {} were imported before, so nothing was written", counts(&import))
     } else {
         format!("imported {}", counts(&import))
     };
-    if read_lengths(&mut reader)? != lengths_in(&import) {
+
+    // Other clients may have written during the import. Since an earlier attempt, they may also have replaced values.
+    let has_same_lengths = read_lengths(&mut reader)? == lengths_in(&import);
+    if !has_same_lengths || (is_repeated && !has_same_values(&mut reader, options, &import)?) {
         return Err(Failure::Failed(format!(
             "{summary}, but the cluster also has other writes\n\
              help: to get only the file's data, stop all other clients, and {RESTORE_HELP}"
@@ -92,8 +99,6 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     }
     print_line(summary)
 }
-
-const RESTORE_HELP: &str = "follow \"Restore\" in client/docs/backup.md";
 
 fn counts(import: &Import) -> String {
     format_counts(import.strings.len(), import.lists.len())
@@ -110,7 +115,10 @@ fn read_file(arguments: &Arguments) -> Result<Import, Failure> {
     }
     match File::open(path) {
         Ok(file) => Import::parse(file).map_err(|error| file_error(path, error)),
-        Err(error) => Err(Failure::Failed(format!("cannot read {path}: {}", explain_file_error(&error)))),
+        Err(error) => {
+            let hint = "To pass your file in bash or zsh: docker exec -i lab client import - < FILE";
+            Err(Failure::Failed(format!("cannot read {path}: {}", explain_file_error_with_hint(&error, hint))))
+        }
     }
 }
 
@@ -171,6 +179,16 @@ fn lengths_in(import: &Import) -> Lengths {
         lengths.insert(LOG_KEY.into(), import.strings.len() as u64);
     }
     lengths
+}
+
+fn has_same_values(reader: &mut PageReader, options: &Options, import: &Import) -> Result<bool, Failure> {
+    for (key, values) in &import.lists {
+        let list = get::read_list(reader, options, key)?;
+        if !list.strings().eq(values) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 fn other_data_error(options: &Options, reader: &mut PageReader) -> Failure {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::directory::{self, Listing, removed_name, snapshot_name};
 use super::log_line::{RecordPosition, check_line, find_later_record};
-use super::log_text::{FIRST_BATCH, LogEnd, trim_trailing_nuls, wal_name};
+use super::log_text::{FIRST_BATCH, FIRST_FILE, LogEnd, trim_trailing_nuls, wal_name};
 use super::record::{Owner, WalLine, parse_line};
 use super::{committed, format};
 use crate::store::{Store, snapshot};
@@ -41,7 +41,8 @@ pub struct Records {
     pub owner: Option<Owner>,
     /// In the order in which the node wrote them.
     pub records: Vec<Record>,
-    /// True if the last file is missing, or does not end with a complete batch. It is then unknown what else it had.
+    /// True if the last file is missing, is cut off, or has damage after its last entry. It may then have had further
+    /// entries.
     pub is_end_damaged: bool,
 }
 
@@ -134,10 +135,9 @@ fn read_directory(dir: &Path, mut listing: Listing, on_file: &dyn Fn(&Path)) -> 
     }
 
     // A node writes `wal.N` before `snapshot.N`.
-    if let Some(&number) = listing.snapshots.last()
-        && listing.wals.iter().all(|wal_number| *wal_number < number)
-    {
-        reader.note_damage(&wal_name(number), "the file is missing");
+    let required_number = listing.snapshots.last().copied().unwrap_or(FIRST_FILE);
+    if listing.wals.iter().all(|number| *number < required_number) {
+        reader.note_damage(&wal_name(required_number), "the file is missing");
         wal.is_end_damaged = true;
     }
 
@@ -219,39 +219,59 @@ impl DirectoryReader<'_> {
         for name in names {
             let bytes = self.read(&name)?;
 
-            let problem = match records.add_file(trim_trailing_nuls(&bytes))[..] {
-                [] if records.is_end_damaged => "the file is cut off".to_string(),
-                [] => continue,
-                [line] => format!("skipped line {line}"),
-                [first, ref others @ ..] => format!("skipped line {first}, and {} more", others.len()),
-            };
-            self.note_damage(&name, problem);
+            let damage = records.add_file(trim_trailing_nuls(&bytes));
+            records.is_end_damaged = damage.is_after_last_entry || damage.is_cut_off;
+
+            match &damage.lines[..] {
+                [] if damage.is_cut_off => self.note_damage(&name, "the file is cut off"),
+                [] => {}
+                [line] => self.note_damage(&name, format!("skipped line {line}")),
+                [first, others @ ..] => {
+                    self.note_damage(&name, format!("skipped line {first}, and {} more", others.len()));
+                }
+            }
         }
         Ok(records)
     }
 }
 
+/// What is wrong with one log file.
+#[derive(Default)]
+struct LogDamage {
+    /// The numbers of the damaged lines.
+    lines: Vec<usize>,
+    is_after_last_entry: bool,
+    /// The file does not end with a complete batch.
+    is_cut_off: bool,
+}
+
 impl Records {
-    /// Adds the intact records of a log file. Returns the numbers of its damaged lines.
-    fn add_file(&mut self, bytes: &[u8]) -> Vec<usize> {
-        let mut damaged_lines = Vec::new();
+    /// Adds the intact records of a log file.
+    fn add_file(&mut self, bytes: &[u8]) -> LogDamage {
+        let mut damage = LogDamage::default();
         let mut last_position = None;
 
         for (line_number, line) in (1..).zip(bytes.split_inclusive(|byte| *byte == b'\n')) {
-            last_position = self.add_line(line);
-            if last_position.is_some() {
-                continue;
-            }
-            damaged_lines.push(line_number);
+            let first_new_record = self.records.len();
 
-            // A damaged newline joins two lines, of which the second may be intact.
-            if let Some((offset, _)) = find_later_record(line, FIRST_BATCH) {
-                last_position = self.add_line(&line[offset..]);
+            last_position = self.add_line(line);
+            if last_position.is_none() {
+                damage.lines.push(line_number);
+                damage.is_after_last_entry = true;
+
+                // A damaged newline joins two lines, of which the second may be intact.
+                if let Some((offset, _)) = find_later_record(line, FIRST_BATCH) {
+                    last_position = self.add_line(&line[offset..]);
+                }
+            }
+
+            if let Some(Record::Entry(_)) = self.records.get(first_new_record) {
+                damage.is_after_last_entry = false;
             }
         }
 
-        self.is_end_damaged = last_position.is_none_or(|position| position.pos != position.count);
-        damaged_lines
+        damage.is_cut_off = last_position.is_none_or(|position| position.pos != position.count);
+        damage
     }
 
     /// Adds the record of a line, and returns its position. Returns `None` if the line is damaged.

@@ -110,6 +110,10 @@ impl Copies {
         }
     }
 
+    pub(super) fn cluster_size(&self) -> Option<usize> {
+        self.logs.iter().find_map(|log| Some(log.owner?.size as usize))
+    }
+
     /// Returns the end of the most up-to-date log or snapshot.
     pub(super) fn end(&self) -> EntryId {
         let snapshot_ends = self.snapshots.iter().map(|snapshot| snapshot.meta.last);

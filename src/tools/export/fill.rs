@@ -57,7 +57,7 @@ pub(super) fn fill<'a>(log: &'a Log, copies: &'a Copies) -> FilledLog<'a> {
                 filler.entries.insert(index, entry);
                 index -= 1;
             }
-            None => index = filler.start_of_gap(index),
+            None => index = filler.index_before_gap(index),
         }
     }
     FilledLog { snapshot: None, entries: filler.entries }
@@ -129,9 +129,9 @@ impl<'a> Filler<'a> {
 
     /// Returns the highest index below `index` at which some copy has an entry, or a snapshot ends. Returns 0 if there
     /// is none.
-    fn start_of_gap(&self, index: Index) -> Index {
+    fn index_before_gap(&self, index: Index) -> Index {
         let entries = self.copies.logs.iter().filter_map(|log| log.entries.range(..index).next_back());
-        let entry_indexes = entries.map(|(index, _)| *index);
+        let entry_indexes = entries.map(|(_, entry)| entry.id.index);
         let snapshot_indexes = self.copies.snapshots.iter().map(|snapshot| snapshot.meta.last.index);
 
         entry_indexes.chain(snapshot_indexes).filter(|earlier| *earlier < index).max().unwrap_or(0)

@@ -14,24 +14,25 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::copies::{Copies, session_of};
-use super::replay::{Replay, StringWrite, is_session_query};
-use super::warning::Warning;
+use super::losses::warn_of_losses;
+use super::replay::{KeyChange, Replay, StringWrite, is_session_query};
 use super::write::{Export, ExportedList, ExportedString, UnusedWrite};
-use crate::types::{Command, Entry, EntryId, KeyWrite, LOG_KEY, Session, WriteKind, majority};
+use crate::types::{Command, Entry, EntryId, KeyWrite, LOG_KEY, Session, WriteKind};
 
 /// The first of `clusters` must have the most up-to-date log.
 pub(super) fn add_clusters(export: &mut Export, clusters: &[Copies]) {
     for (cluster_number, copies) in clusters.iter().enumerate() {
         let replays = replay_all(copies);
-        warn_of_losses(export, &replays);
+        warn_of_losses(export, copies, &replays);
 
         let first_string = export.strings.len();
         for (number, replay) in replays.iter().enumerate() {
-            let is_main_log = cluster_number == 0 && number == 0;
-            let only_in = if is_main_log { None } else { Some(replay.dir) };
+            let newer_replays = &replays[..number];
+            let is_newest_of_all = cluster_number == 0 && newer_replays.is_empty();
+            let only_in = if is_newest_of_all { None } else { Some(replay.dir) };
 
-            add_strings(export, replay, &replays[..number], only_in);
-            add_lists(export, replay, &replays[..number], only_in);
+            add_strings(export, replay, newer_replays, only_in);
+            add_lists(export, replay, newer_replays, only_in);
         }
         add_unapplied_entries(export, copies, &replays);
 
@@ -54,52 +55,6 @@ fn replay_all(copies: &Copies) -> Vec<Replay<'_>> {
 
     replays.sort_by_key(|replay| Reverse((replay.log.last(), replay.is_whole())));
     replays
-}
-
-fn warn_of_losses(export: &mut Export, replays: &[Replay]) {
-    let Some(newest) = replays.first() else { return };
-
-    let mut reported_gaps = BTreeSet::new();
-    for (number, replay) in replays.iter().enumerate() {
-        let dir = replay.dir;
-        if let Some(entry) = replay.mismatch {
-            export.warnings.push(Warning::Mismatch { dir: dir.clone(), entry });
-        }
-
-        // An old copy's gaps do not matter if the newest log covers all of that copy.
-        let is_covered = number > 0 && replay.source.is_none_or(|log| newest.log.may_contain(log.end()));
-        if is_covered {
-            continue;
-        }
-
-        for gap in &replay.gaps {
-            let is_new = reported_gaps.insert((gap.start(), gap.end()));
-            if is_new {
-                export.warnings.push(Warning::Gap { dir: dir.clone(), indexes: gap.clone() });
-            }
-        }
-    }
-
-    if !is_end_on_majority(replays, newest.log.last()) {
-        let damaged_logs = replays.iter().filter_map(|replay| replay.source).filter(|log| log.is_end_damaged);
-        export.warnings.extend(damaged_logs.map(|log| Warning::LostEnd { dir: log.dir.clone() }));
-    }
-}
-
-/// Returns whether the logs of a majority of the nodes are intact at their end, and end with `last`. No later entry can
-/// then have been committed, whatever the other logs have lost.
-fn is_end_on_majority(replays: &[Replay], last: EntryId) -> bool {
-    let logs = replays.iter().filter_map(|replay| replay.source);
-    let owners = logs.filter(|log| !log.is_end_damaged && log.end() == last).filter_map(|log| log.owner);
-
-    let mut nodes = BTreeSet::new();
-    for owner in owners {
-        nodes.insert(owner.node);
-        if nodes.len() >= majority(owner.size as usize) {
-            return true;
-        }
-    }
-    false
 }
 
 /// Adds the strings of `replay` that none of the `newer` replays has.
@@ -127,8 +82,11 @@ fn add_lists(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: Op
             continue;
         };
 
-        let session = replay.session_at(list.changed());
-        let is_outdated = newer.iter().any(|newer| newer.has_key_write(key, list.changed(), session));
+        let id = list.changed();
+        let entry = replay.log.entries.get(&id.index).copied();
+        let last_change = KeyChange { key, id, session: replay.session_at(id), entry };
+
+        let is_outdated = newer.iter().any(|newer| newer.has_key_change(&last_change));
         if !is_outdated && chosen.values != list.values() {
             let values = list.values().to_vec();
             exported.unused.push(UnusedWrite { dir: replay.dir.clone(), kind: WriteKind::Put, values });
@@ -188,8 +146,8 @@ fn add_entry(export: &mut Export, entry: &Entry, dir: &Arc<Path>, replays: &[Rep
 }
 
 fn add_key_write(export: &mut Export, entry: &Entry, write: &KeyWrite, dir: &Arc<Path>, replays: &[Replay]) {
-    let is_applied = replays.iter().any(|replay| replay.has_key_write(&write.key, entry.id, session_of(entry)));
-    if !is_applied {
+    let change = KeyChange { key: &write.key, id: entry.id, session: session_of(entry), entry: Some(entry) };
+    if !replays.iter().any(|replay| replay.has_key_change(&change)) {
         let unused = UnusedWrite { dir: dir.clone(), kind: write.kind, values: write.values.clone() };
         export.keys.entry(write.key.clone()).or_default().unused.push(unused);
     }

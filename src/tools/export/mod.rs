@@ -15,7 +15,7 @@
 //!
 //! The first line has the version. Users keep these files as backups, so every later release must read this version.
 //! `end` shows that the file is complete. It has no count or checksum, so that the file can be edited. The line
-//! `encoding` precedes any text that is not ASCII. A program that garbles such text also garbles that line, which makes
+//! `encoding` is present if some text is not ASCII. A program that garbles such text also garbles that line, which makes
 //! the file invalid.
 //!
 //! `write.rs` produces the file, and `import.rs` parses it.
@@ -29,11 +29,13 @@
 //! 3. `fill.rs` completes each log with the entries and snapshots of the other copies.
 //! 4. `replay.rs` applies each completed log to the node's state machine, which skips retries and refused writes.
 //! 5. `merge.rs` takes the state of the most up-to-date log, and adds the writes that only other logs have.
+//! 6. `losses.rs` warns of the entries that may be missing.
 
 mod copies;
 mod fill;
 mod import;
 mod limits;
+mod losses;
 mod merge;
 mod replay;
 #[cfg(test)]

@@ -63,6 +63,7 @@ impl<'a> Replay<'a> {
 
         let mut sessions = HashMap::new();
         for (&client, state) in store.session_states() {
+            // The last cached answer is that of request `last_seq`, the one before it of `last_seq - 1`, and so on.
             for (&id, seq) in state.answers.iter().rev().zip((1..=state.last_seq).rev()) {
                 sessions.insert(id, Session { client, seq });
             }
@@ -133,27 +134,45 @@ impl<'a> Replay<'a> {
         }
 
         // After a wrong restore, two different writes can have the same index, term and text.
-        let is_other_write = string.session.is_some() && self.session_at(string.id).is_some();
+        if let (Some(own_session), Some(session)) = (self.session_at(string.id), string.session)
+            && own_session != session
+        {
+            return false;
+        }
+
         let strings = self.store.strings();
         let own_string = strings.iter_from(strings.position_of(string.id.index) + string.position).next();
-        !is_other_write && own_string.is_some_and(|(id, text)| *id == string.id && text == string.text)
+        own_string.is_some_and(|(id, text)| *id == string.id && text == string.text)
     }
 
-    /// Returns whether this log has applied the write to `key` that another log has in entry `id`.
-    pub(super) fn has_key_write(&self, key: &str, id: EntryId, session: Option<Session>) -> bool {
-        if self.has_applied(session) {
+    pub(super) fn has_key_change(&self, change: &KeyChange) -> bool {
+        if self.has_applied(change.session) {
             return true;
         }
 
         let evicted_through = self.log.snapshot.map_or(0, |snapshot| snapshot.store.evicted_through());
-        let would_know_session = session.is_some() && id.index > evicted_through;
+        let would_know_session = change.session.is_some() && change.id.index > evicted_through;
         if would_know_session {
             return false;
         }
 
-        // Assume that a later write to the key has followed this one.
-        self.store.lists().get(key).is_some_and(|list| can_precede(id, list.changed()))
+        if let (Some(&own_entry), Some(entry)) = (self.log.entries.get(&change.id.index), change.entry) {
+            return own_entry == entry;
+        }
+
+        // One of the two entries is in a snapshot. Assume that a later write to the key has followed this one.
+        let own_list = self.store.lists().get(change.key);
+        self.log.may_contain(change.id) && own_list.is_some_and(|list| can_precede(change.id, list.changed()))
     }
+}
+
+/// A write to a key.
+pub(super) struct KeyChange<'a> {
+    pub(super) key: &'a str,
+    pub(super) id: EntryId,
+    pub(super) session: Option<Session>,
+    /// `None` if only a snapshot has the write.
+    pub(super) entry: Option<&'a Entry>,
 }
 
 /// One string of a write. An entry can have several.

@@ -103,7 +103,8 @@ impl Rescue {
     /// Asserts the lines between the first and the last, including the warnings, and that they can be imported.
     #[track_caller]
     fn assert_exports(&self, is_doubtful: bool, expected: &str) {
-        let export = self.read().unwrap();
+        let mut export = self.read().unwrap();
+        export.warnings.retain(|warning| !matches!(warning, Warning::Minority { .. }));
         let text = text_of(&export);
         Import::parse(text.as_bytes()).unwrap();
 
@@ -190,24 +191,45 @@ fn session_goes_on_after_a_gap() {
 #[test]
 fn committed_entry_beyond_all_logs_is_a_gap() {
     for (committed, last) in [("4@1 00000000\n", 4), ("9000000000000000@1 00000000\n", 9_000_000_000_000_000_u64)] {
-        Rescue::new()
-            .wal(1, "1@1 no-op")
-            .file("n2/committed", committed)
-            .assert_exports(DOUBTFUL, &format!("# warning: no copy has the entries 2 to {last} of the log in n2"));
+        Rescue::new().wal(1, "1@1 no-op").file("n2/committed", committed).assert_exports(
+            DOUBTFUL,
+            &format!(
+                "# warning: n2/wal.1 is damaged: the file is missing
+                # warning: no copy has the entries 2 to {last} of the log in n2
+                # warning: the log in n2 has lost its end, so the newest writes may be missing"
+            ),
+        );
     }
 }
 
 #[test]
 fn lost_end_is_a_doubt_unless_a_majority_is_intact() {
     let rescue = Rescue::new();
-    rescue.wal(1, "1@1 no-op\n!2@1 append \"a\"").wal(2, "1@1 no-op");
-    rescue.assert_exports(
-        DOUBTFUL,
-        "# warning: n1/wal.9 is damaged: skipped line 3
-        # warning: the log in n1 has lost its end, so the newest writes may be missing",
-    );
+    let warnings = "# warning: n1/wal.9 is damaged: skipped line 3
+        # warning: the log in n1 has lost its end, so the newest writes may be missing";
+    rescue.wal(1, "1@1 no-op\n!2@1 append \"a\"\nvote term=2 for=node_1").wal(2, "1@1 no-op");
+    rescue.assert_exports(DOUBTFUL, warnings);
 
     rescue.wal(3, "1@1 no-op").assert_exports(WHOLE, "# warning: n1/wal.9 is damaged: skipped line 3");
+
+    // With a second copy of node 1, all intact logs may be an old backup.
+    rescue.file("old/wal.1", encode_lines("node 1 of 3 disk=0000000000000001\n1@1 no-op"));
+    rescue.assert_exports(DOUBTFUL, warnings);
+}
+
+#[test]
+fn logs_of_a_minority_are_reported() {
+    let rescue = Rescue::new();
+    rescue.wal(1, "1@1 no-op").wal(2, "vote term=1 for=none");
+    assert!(matches!(rescue.read().unwrap().warnings[..], [Warning::Minority { count: 1, size: 3 }]));
+    assert!(rescue.wal(2, "1@1 no-op").read().unwrap().warnings.is_empty());
+}
+
+#[test]
+fn later_write_does_not_hide_a_conflicting_write_without_a_session() {
+    let rescue = Rescue::new();
+    rescue.wal(1, "1@1 no-op\n2@1 put \"k\" \"wrong\"").wal(2, "1@1 no-op\n2@1 no-op\n3@1 put \"k\" \"right\"");
+    rescue.assert_exports(DOUBTFUL, ONLY_RIGHT_LIST);
 }
 
 #[test]
@@ -295,6 +317,7 @@ fn truncated_strings_are_kept_in_order() {
         2@1 append B 1 "retried"
         3@1 append C 1 "truncated"
         4@1 append-to D 1 "k" "v"
+        5@1 append-to D 2 "k" "w"
         truncate from=2
         2@2 append B 1 "retried""#;
     Rescue::new().wal(1, log).wal(2, log).assert_exports(
@@ -306,7 +329,9 @@ fn truncated_strings_are_kept_in_order() {
         string 2@2 "retried"
         # n1 appends to this key:
         # key "k"
-        # value "v""#,
+        # value "v"
+        # n1 appends to this key:
+        # value "w""#,
     );
 }
 

@@ -20,6 +20,11 @@ pub enum Warning {
     LostEnd {
         dir: Arc<Path>,
     },
+    /// Only `count` of the cluster's `size` nodes have left a log.
+    Minority {
+        count: usize,
+        size: usize,
+    },
     /// The node of `dir` has committed another log up to `entry` than the one that the copies give.
     Mismatch {
         dir: Arc<Path>,
@@ -41,10 +46,10 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// Returns whether the export may lack a committed write, or may have one that was never committed.
+    /// Returns whether the export may differ from the state of one log without gaps.
     pub fn is_doubt(&self) -> bool {
         // If damage has destroyed something that no other copy has, there is also another warning.
-        !matches!(self, Warning::Damaged(_))
+        !matches!(self, Warning::Damaged(_) | Warning::Minority { .. })
     }
 }
 
@@ -61,6 +66,9 @@ impl fmt::Display for Warning {
             }
             Warning::LostEnd { dir } => {
                 write!(f, "the log in {} has lost its end, so the newest writes may be missing", dir.display())
+            }
+            Warning::Minority { count, size } => {
+                write!(f, "the copies have logs of only {count} of {size} nodes, so check for your last writes")
             }
             Warning::Mismatch { dir, entry } => write!(
                 f,

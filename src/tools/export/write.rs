@@ -51,6 +51,14 @@ pub(super) struct UnusedWrite {
     pub(super) values: Vec<Arc<str>>,
 }
 
+impl ExportedKey {
+    fn is_ascii(&self) -> bool {
+        let list_values = self.list.iter().flat_map(|list| &list.values);
+        let unused_values = self.unused.iter().flat_map(|write| &write.values);
+        list_values.chain(unused_values).all(|value| value.is_ascii())
+    }
+}
+
 // Filling an export.
 impl Export {
     pub fn add_string(&mut self, id: EntryId, text: Arc<str>) {
@@ -108,10 +116,18 @@ impl Export {
         self.keys.values().filter(|exported| exported.list.is_some() && !exported.is_beyond_limits).count()
     }
 
+    fn is_ascii(&self) -> bool {
+        let are_strings_ascii = self.strings.iter().all(|string| string.text.is_ascii());
+        are_strings_ascii && self.keys.iter().all(|(key, exported)| key.is_ascii() && exported.is_ascii())
+    }
+
     /// `out` should be buffered.
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
-        let mut writer = LineWriter { out, has_encoding_line: false };
+        let mut writer = LineWriter { out };
         writer.line(&format!("{HEADER} {VERSION}"), None)?;
+        if !self.is_ascii() {
+            writer.line(&format!("encoding {}", quote(ENCODING_SAMPLE)), None)?;
+        }
 
         for warning in &self.warnings {
             writer.comment(&format!("warning: {warning}"))?;
@@ -130,7 +146,6 @@ impl Export {
 
 struct LineWriter<'a> {
     out: &'a mut dyn Write,
-    has_encoding_line: bool,
 }
 
 impl LineWriter<'_> {
@@ -143,7 +158,7 @@ impl LineWriter<'_> {
             self.values(prefix, &list.values)?;
         }
 
-        for write in &exported.unused {
+        for (number, write) in exported.unused.iter().enumerate() {
             let dir = write.dir.display();
             match write.kind {
                 WriteKind::Put => self.comment(&format!("{dir} has another list:"))?,
@@ -151,7 +166,8 @@ impl LineWriter<'_> {
             }
 
             // If the user removes the `#`, the values must not join another list.
-            if write.kind == WriteKind::Put || exported.list.is_none() {
+            let has_key_line = exported.list.is_some() || number > 0;
+            if write.kind == WriteKind::Put || !has_key_line {
                 self.line(&format!("# {key_line}"), None)?;
             }
             self.values("# ", &write.values)?;
@@ -172,11 +188,6 @@ impl LineWriter<'_> {
     }
 
     fn line(&mut self, text: &str, only_in: Option<&Path>) -> io::Result<()> {
-        if !self.has_encoding_line && !text.is_ascii() {
-            self.has_encoding_line = true;
-            writeln!(self.out, "encoding {}", quote(ENCODING_SAMPLE))?;
-        }
-
         match only_in {
             Some(dir) => writeln!(self.out, "{text} # only in {}", plain(&dir.to_string_lossy())),
             None => writeln!(self.out, "{text}"),

@@ -93,6 +93,21 @@ fn repeated_import_writes_nothing_twice() {
 }
 
 #[test]
+fn repeated_import_does_not_pretend_to_undo_a_put() {
+    let dir = TempDir::new();
+    let file = write_file(&dir, "key \"é\"\nvalue \"cat\"\n");
+    let cluster = TestCluster::start(1);
+    assert_success(&import(&cluster, &file), "imported 0 strings and 1 key\n");
+
+    client(&cluster, &["put", "é", "dog"]);
+    assert_failure(
+        &import(&cluster, &file),
+        1,
+        &["nothing was written, but the cluster also has other writes\nhelp: "],
+    );
+}
+
+#[test]
 fn import_refuses_a_bad_file_and_a_cluster_with_data() {
     let dir = TempDir::new();
     let cluster = TestCluster::start(1);
@@ -135,7 +150,7 @@ fn exit_code_tells_a_whole_export_from_a_doubtful_or_failed_one() {
     let cut_off = client_command(&[], &arguments).stdout(closed_pipe()).output().unwrap();
     assert_failure(&cut_off, 1, &["cannot write the export"]);
     let with_missing_dir = client(&cluster, &[arguments[0], arguments[1], "no such dir"]);
-    assert_failure(&with_missing_dir, 1, &["cannot read no such dir: "]);
+    assert_failure(&with_missing_dir, 1, &["cannot read no such dir: ", "\nhelp: "]);
     assert!(with_missing_dir.stdout.is_empty());
 
     let wal = fs::read_to_string(data_dir.join("wal.1")).unwrap();
