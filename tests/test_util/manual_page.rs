@@ -31,10 +31,10 @@ impl Page {
     }
 }
 
-/// Returns a block that uses the variable `NODE`, with the name of the given node in its place.
+/// Returns a block that repairs node_3, or the node in the variable `NODE`, for the given node.
 pub fn for_node(block: &str, node: usize) -> String {
     let name = format!("node_{node}");
-    block.trim_start_matches("NODE=node_3\n").replace("${NODE}", &name).replace("$NODE", &name)
+    block.trim_start_matches("NODE=node_3\n").replace("${NODE}", &name).replace("$NODE", &name).replace("node_3", &name)
 }
 
 pub fn code_blocks(text: &str) -> Vec<String> {

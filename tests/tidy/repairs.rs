@@ -8,7 +8,7 @@ use crate::rust_source::non_test_code;
 const PAGE: &str = "client/docs/data.md";
 
 /// The words by which a user finds a message in the page.
-const WORDS_OF_MESSAGES: [&str; 22] = [
+const WORDS_OF_MESSAGES: [&str; 23] = [
     "connected with unknown disk",
     "expects this node to have disk",
     "this node has lost synced data and cannot start",
@@ -26,6 +26,7 @@ const WORDS_OF_MESSAGES: [&str; 22] = [
     "while the node was running",
     "but check the warnings",
     "is damaged",
+    "logs of only",
     "no copy has",
     "has lost its end",
     "do not match",
