@@ -61,7 +61,8 @@ impl fmt::Display for Warning {
                 write!(f, "no copy has entry {} of the log in {}", indexes.start(), dir.display())
             }
             Warning::Gap { dir, indexes } => {
-                let (first, last) = (indexes.start(), indexes.end());
+                let first = indexes.start();
+                let last = indexes.end();
                 write!(f, "no copy has the entries {first} to {last} of the log in {}", dir.display())
             }
             Warning::LostEnd { dir } => {
