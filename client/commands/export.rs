@@ -33,7 +33,7 @@ Examples:
   client export runs/1 > rescue.txt
 
 Exit codes:
-  0   The file has the state of one log without gaps
+  0   The file has the state of one log, with no sign of a missing write
   1   Failure. The output cannot be imported
   3   The file can be imported, but writes may be missing, or come from other
       logs. The warnings give the details

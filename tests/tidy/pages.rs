@@ -43,7 +43,7 @@ fn warning_precedes_every_command_that_deletes() {
     }
 
     fail_if_any(errors, "Say what the command deletes, in the paragraph above it.");
-    assert!(block_count >= 5, "only {block_count} blocks found: the scanner is broken");
+    assert!(block_count >= 7, "only {block_count} blocks found: the scanner is broken");
 }
 
 fn deletes_something(command: &str) -> bool {

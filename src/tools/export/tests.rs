@@ -100,7 +100,8 @@ impl Rescue {
         from_directories(&[self.path("")], &|_| {})
     }
 
-    /// Asserts the lines between the first and the last, including the warnings, and that they can be imported.
+    /// Asserts the lines between the first and the last, including the warnings, and that they can be imported. Ignores
+    /// that most tests have the logs of only a minority.
     #[track_caller]
     fn assert_exports(&self, is_doubtful: bool, expected: &str) {
         let mut export = self.read().unwrap();
@@ -218,10 +219,12 @@ fn lost_end_is_a_doubt_unless_a_majority_is_intact() {
 }
 
 #[test]
-fn logs_of_a_minority_are_reported() {
+fn logs_of_a_minority_are_a_doubt() {
     let rescue = Rescue::new();
     rescue.wal(1, "1@1 no-op").wal(2, "vote term=1 for=none");
-    assert!(matches!(rescue.read().unwrap().warnings[..], [Warning::Minority { count: 1, size: 3 }]));
+    let warnings = rescue.read().unwrap().warnings;
+    assert!(matches!(warnings[..], [Warning::Minority { count: 1, size: 3 }]) && warnings[0].is_doubt());
+
     assert!(rescue.wal(2, "1@1 no-op").read().unwrap().warnings.is_empty());
 }
 

@@ -46,10 +46,10 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// Returns whether the export may differ from the state of one log without gaps.
+    /// Returns whether the export may lack a committed write, or may have one that was never committed.
     pub fn is_doubt(&self) -> bool {
         // If damage has destroyed something that no other copy has, there is also another warning.
-        !matches!(self, Warning::Damaged(_) | Warning::Minority { .. })
+        !matches!(self, Warning::Damaged(_))
     }
 }
 

@@ -104,10 +104,12 @@ fn commands_without_docker_overwrite_nothing() {
     assert_succeeds_only_once(&shell, rescue);
     assert_succeeds_only_once(&shell, copy_directories);
 
-    // The copy of the linked directory alone must have the string.
     fs::remove_dir_all(shell.dir().join("other disk")).unwrap();
-    assert_succeeds(&shell, "mv backup.txt running.txt && mv before_upgrade/node_3 backup && rm -r DIR/node_*");
+    assert!(read_all_files(&[&shell.dir().join("before_upgrade/node_3")]).contains("привет"));
+
+    assert_succeeds(&shell, "mv backup.txt running.txt && mv before_upgrade backup && rm -r DIR/node_*");
     assert_succeeds_only_once(&shell, export_directories);
+    assert_eq!(shell.read_file("backup.txt"), shell.read_file("running.txt"));
     assert_eq!(shell.read_file("rescue.txt"), shell.read_file("running.txt"));
 
     shell.run("docker compose up -d node_1 node_2 node_3");
