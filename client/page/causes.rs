@@ -15,8 +15,8 @@
 
 use std::fmt;
 
-use raft_lab::event::order::{self, Cause, CauseRef};
 use raft_lab::event::{Event, EventKind, Source};
+use raft_lab::order::{self, Cause, CauseRef};
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
 

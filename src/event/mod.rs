@@ -9,22 +9,16 @@
 // # How to add an event
 //
 // 1. Add a variant to `EventKind`, and its text to `line.rs`. The compiler lists the other places to change, except
-//    `cause.rs`, `tools/verify/` and the web page's scripts.
+//    `tools/order/cause.rs`, `tools/verify/` and the web page's scripts.
 // 2. Describe it in client/docs/log.md. If the algorithm reports it, add a transcript to `tests/transcripts/`.
 
 #[doc(hidden)]
 pub mod advice;
-mod cause;
-mod cause_lines;
-pub(crate) mod days;
 pub(crate) mod line;
 #[doc(hidden)]
 pub mod mark;
-mod merge;
 #[doc(hidden)]
 pub mod notice;
-#[doc(hidden)]
-pub mod order;
 #[doc(hidden)]
 pub mod paint;
 #[doc(hidden)]
@@ -34,7 +28,6 @@ pub(crate) mod repeats;
 mod settings;
 mod span;
 mod start;
-mod stream;
 mod template;
 pub(crate) mod writer;
 

@@ -13,7 +13,7 @@ use crate::rust_source::{non_test_code, rust_paths, strip_comments, text_before,
 /// The library modules that the client may import. The `node` and `disk` modules must never be among them.
 const ALLOWED_CLIENT_IMPORTS: &[&str] = &[
     "program", "text", "types", "event", "verify", "settings", "wire", "session", "http", "play", "files", "stdio",
-    "runs", "export",
+    "runs", "export", "order",
 ];
 
 /// Each module in `src/tools`, with the directories under `src` that it may import.
@@ -24,7 +24,8 @@ const ALLOWED_TOOL_IMPORTS: &[(&str, &[&str])] = &[
     ),
     ("export", &["disk", "store", "tools/session", "wire", "types", "text"]),
     ("session", &["wire", "settings", "types", "text"]),
-    ("verify", &["event", "types", "text"]),
+    ("order", &["event", "types"]),
+    ("verify", &["tools/order", "event", "types", "text"]),
 ];
 
 /// The files whose doc comment contains a *module table*. Each row names a submodule, which may import only the modules

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
-use raft_lab::event::order;
+use raft_lab::order;
 use raft_lab::types::NodeId;
 
 use super::config::ClusterConfig;

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use raft_lab::event::order::DAY;
+use raft_lab::order::DAY;
 use raft_lab::text::TimeOfDay;
 
 use crate::terminal::output::Failure;

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use raft_lab::event::Event;
-use raft_lab::event::order::time_after;
+use raft_lab::order::time_after;
 use raft_lab::types::NodeId;
 
 /// Consecutive heartbeats of one leader in one term.

@@ -19,7 +19,8 @@ mod uncommitted;
 use std::env;
 use std::sync::mpsc::{Receiver, sync_channel};
 
-use raft_lab::event::{Event, order};
+use raft_lab::event::Event;
+use raft_lab::order;
 use raft_lab::settings::cluster::Cluster;
 
 use crate::log_output::batches::Batches;

@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_lab::event::{EventKind, order};
+use raft_lab::event::EventKind;
+use raft_lab::order;
 use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::types::NodeId;
 

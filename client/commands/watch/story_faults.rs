@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raft_lab::event::order::time_after;
 use raft_lab::event::{Event, EventKind};
+use raft_lab::order::time_after;
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use raft_lab::event::mark::Mark;
-use raft_lab::event::order::DAY;
+use raft_lab::order::DAY;
 
 use super::line::WatchedLine;
 

@@ -9,7 +9,8 @@
 use std::sync::Arc;
 
 use raft_lab::event::mark::Mark;
-use raft_lab::event::{Event, order, paint};
+use raft_lab::event::{Event, paint};
+use raft_lab::order;
 use raft_lab::text::plain;
 
 /// One line of a node's log output, and the event parsed from it.

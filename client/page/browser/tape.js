@@ -7,7 +7,7 @@
   // The most states that are kept, to look back fast.
   const MAX_CHECKPOINTS = 100;
   const DAY = 86400000;
-  // As in src/event/days.rs: if a node's clock steps back by more than this, it is the next day.
+  // As in src/tools/order/days.rs: if a node's clock steps back by more than this, it is the next day.
   const MAX_CLOCK_SETBACK = 2 * 3600000;
   const MAX_SETBACK_AT_START = 5000;
   // If more lines than this come in a second, the ladder folds those that are not about elections or faults.

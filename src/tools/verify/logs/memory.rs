@@ -16,8 +16,8 @@ use super::merged::Logs;
 use super::ordering::LogLine;
 use super::parsed::{Hole, ParsedLine};
 use crate::event::mark::RunId;
-use crate::event::order::{Cause, shows};
 use crate::event::{EntryText, Event, EventKind, Reason, Span, StartSettings};
+use crate::tools::order::{Cause, shows};
 use crate::types::{DiskId, EntryId, NodeId, Term};
 
 /// The limit on the whole process.

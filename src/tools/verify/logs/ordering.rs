@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use super::parsed::FilePlace;
 use super::processes::{ProcessLine, ProcessLines};
-use crate::event::days::{self, time_of_line};
-use crate::event::{Event, order};
+use crate::event::Event;
+use crate::tools::order;
+use crate::tools::order::days::{self, time_of_line};
 use crate::types::DiskId;
 
 /// One line of log output. Its timestamp keeps increasing past midnight, but is displayed as a time of day.

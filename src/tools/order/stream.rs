@@ -8,7 +8,8 @@
 
 use std::time::Duration;
 
-use super::{Event, days};
+use super::days;
+use crate::event::Event;
 
 /// Identifies a line among several streams.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

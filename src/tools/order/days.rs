@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Event, EventKind};
+use crate::event::{Event, EventKind};
 
 pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// How far a clock may be set back. A larger step back, such as from 22:00 to 07:00, means that midnight has passed.

@@ -16,10 +16,10 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::Event;
 use super::cause::needs;
 use super::cause_lines::CauseLines;
 use super::stream::{LineId, Millis, Stream, build_streams};
+use crate::event::Event;
 
 /// Returns, for each stream, the index of each of its lines in the merged order. Each stream keeps its own order. A
 /// cause that no line reports is ignored.

@@ -4,17 +4,23 @@
 //!
 //! The work is done in private modules. This file exports the parts of them that are also useful on their own.
 
+mod cause;
+mod cause_lines;
+pub(crate) mod days;
+mod merge;
+mod stream;
+
 use std::collections::BTreeMap;
 
-use super::Event;
-use super::merge::merge_causally;
+use crate::event::Event;
 use crate::types::NodeId;
+use merge::merge_causally;
 
 // Which lines depend on which. The web page draws its arrows from these.
-pub use super::cause::{Cause, CauseRef, needs, shows};
+pub use cause::{Cause, CauseRef, needs, shows};
 
 // On which day a line was printed, given that it shows only the time of day.
-pub use super::days::{DAY, time_after};
+pub use days::{DAY, time_after};
 
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
 /// order. `event_of` returns the parsed form of a line. If it returns `None` for any line, nothing is sorted.
