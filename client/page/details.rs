@@ -27,6 +27,7 @@ pub fn reason_json(reason: &Reason) -> Json {
         Reason::ShorterLog { its: candidate_last, mine: own_last } => {
             members! { type: "shorterLog", last: candidate_last, own: own_last }
         }
+        Reason::LacksCommittedEntry { missing, .. } => members! { type: "lacksEntry", id: missing },
         Reason::Voted { candidate } => members! { type: "voted", node: candidate },
         Reason::VotedForItself { node } => members! { type: "voted", node: node },
         Reason::TermIsOver { asked: requested_term, current: own_term } => {
@@ -44,8 +45,6 @@ pub fn reason_json(reason: &Reason) -> Json {
         }
         Reason::LeaderHas { leader, .. } => members! { type: "conflict", node: leader },
 
-        // A reason in free text may be a notice.
-        Reason::Other(ref text) => return notice_json(text),
         _ => return Json::Null,
     };
     Json::object(members)
@@ -90,13 +89,11 @@ pub fn notice_json(text: &str) -> Json {
             }
         }
 
-        // After a restart, a node's log lacks a committed entry. The node waits to receive the entry again, and denies
-        // its vote to a candidate that also lacks the entry.
+        // After a restart, a node's log lacks a committed entry. The node waits to receive the entry again.
         Notice::EntryMissing { id } => members! { type: "entryMissing", id: id },
         Notice::EntryRecovered { .. } | Notice::EntryInSnapshot { .. } | Notice::EntryLost { .. } => {
             members! { type: "waitEnded" }
         }
-        Notice::CandidateLacksEntry { missing, .. } => members! { type: "lacksEntry", id: missing },
 
         // `event_kinds.rs` converts these notices, together with the other lines about faults.
         Notice::PauseEnded { .. } | Notice::CrashEnded { .. } => return Json::Null,

@@ -32,8 +32,6 @@ pub enum Notice {
     EntryInSnapshot { id: EntryId, snapshot: EntryId },
     /// ERROR: the node no longer waits for the missing entry, for the reason that follows.
     EntryLost { id: EntryId },
-    /// VOTE: the reason for denying a vote to a candidate whose log lacks the missing entry.
-    CandidateLacksEntry { last: EntryId, missing: EntryId },
     /// FAULT: the node resumes after the fault `pause`.
     PauseEnded { after: Duration },
     /// FAULT: the node has restarted itself after the fault `crash --for`.
@@ -56,10 +54,6 @@ template_table! { Notice:
     EntryInSnapshot { id, snapshot } =
         ["stopped waiting for entry " id ": the snapshot through " snapshot " covers its index"];
     EntryLost { id } = ["committed entry " id " is lost: "];
-
-    // The parser of `EntryId` rejects `0@0`, so an empty log needs its own row.
-    CandidateLacksEntry { last: EntryId::ZERO, missing } = ["its log ends at 0@0, but " missing " is committed"];
-    CandidateLacksEntry { last, missing } = ["its log ends at " last ", but " missing " is committed"];
 
     PauseEnded { after } = ["the pause is over after " after];
     CrashEnded { after } = ["the crash is over: back from the disk after " after];
@@ -128,8 +122,6 @@ mod tests {
             Notice::EntryRecovered { id },
             Notice::EntryInSnapshot { id: other, snapshot: id },
             Notice::EntryLost { id },
-            Notice::CandidateLacksEntry { last: EntryId::ZERO, missing: id },
-            Notice::CandidateLacksEntry { last: other, missing: id },
             Notice::PauseEnded { after },
             Notice::CrashEnded { after },
         ];

@@ -39,6 +39,9 @@ pub enum Reason {
     VotedForItself { node: NodeId },
     /// `its log ends at 3@1, mine at 5@2`. The candidate's log (`its`) is less up to date than the voter's (`mine`).
     ShorterLog { its: EntryId, mine: EntryId },
+    /// `its log ends at 3@1, but 5@2 is committed`. The voter has lost the committed entry `missing`, and the
+    /// candidate's log is less up to date than that entry.
+    LacksCommittedEntry { candidate_last: EntryId, missing: EntryId },
     /// `this node's disk is not the one that the log names`. A *disk* is a node's data directory. The log records its
     /// id, so that a loss of data is noticed. A node with a new disk must be *readmitted* by a log entry.
     ///
@@ -104,9 +107,13 @@ template_table! { Reason:
     HeardLeader { leader, quiet } = ["leader " leader " was heard " quiet " ago"];
     Voted { candidate } = ["already voted for " candidate];
     VotedForItself { node } = ["already voted for " node " (itself)"];
-    // The parser of `EntryId` rejects `0@0`, so an empty log needs its own row.
+    // The parser of `EntryId` rejects `0@0`, so an empty log needs its own rows.
     ShorterLog { its: EntryId::ZERO, mine } = ["its log ends at 0@0, mine at " mine];
     ShorterLog { its, mine } = ["its log ends at " its ", mine at " mine];
+    LacksCommittedEntry { candidate_last: EntryId::ZERO, missing } =
+        ["its log ends at 0@0, but " missing " is committed"];
+    LacksCommittedEntry { candidate_last, missing } =
+        ["its log ends at " candidate_last ", but " missing " is committed"];
     OtherDisk {} = ["this node's disk is not the one that the log names"];
     NewDisk { peer } = ["this node's disk is new, " peer " knows another one"];
     CameBack { term } = ["this node came back in t" term " with a new disk, it votes in later terms only"];
@@ -181,6 +188,14 @@ mod tests {
             (Reason::VotedForItself { node }, "already voted for node_2 (itself)"),
             (Reason::ShorterLog { its: EntryId::ZERO, mine: entry }, "its log ends at 0@0, mine at 5@3"),
             (Reason::ShorterLog { its: EntryId::new(3, 1), mine: entry }, "its log ends at 3@1, mine at 5@3"),
+            (
+                Reason::LacksCommittedEntry { candidate_last: EntryId::ZERO, missing: entry },
+                "its log ends at 0@0, but 5@3 is committed",
+            ),
+            (
+                Reason::LacksCommittedEntry { candidate_last: EntryId::new(3, 1), missing: entry },
+                "its log ends at 3@1, but 5@3 is committed",
+            ),
             (Reason::OtherDisk, "this node's disk is not the one that the log names"),
             (Reason::NewDisk { peer: node }, "this node's disk is new, node_2 knows another one"),
             (Reason::CameBack { term }, "this node came back in t4 with a new disk, it votes in later terms only"),

@@ -53,8 +53,7 @@ impl Raft {
             return Ok(());
         }
 
-        let notice = Notice::CandidateLacksEntry { last, missing };
-        Err(Reason::Other(notice.to_string()))
+        Err(Reason::LacksCommittedEntry { candidate_last: last, missing })
     }
 
     /// Tells the peers the id of this node's last entry, because they may be waiting for the missing entry too. The id
