@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use super::questions::{self, Lines};
-use crate::raft::Raft;
+use crate::raft::{LocalReadError, Raft};
 use crate::store::Store;
 use crate::wire::client::{Answer, Request};
 
@@ -23,8 +23,8 @@ impl LocalReads {
     /// Returns one page of the response to a local `log`, `get` or `keys` request. `since_contact` is the time since
     /// the last contact with a leader or, on a leader, with a majority.
     pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, since_contact: Option<Duration>) -> Lines {
-        if let Some(reason) = raft.local_read_error() {
-            return questions::single_line(Answer::not_ready(&reason));
+        if let Some(error) = raft.local_read_error() {
+            return questions::single_line(refusal_for(error));
         }
         if store.last_applied() >= raft.known_committed() {
             return questions::page(request, store, since_contact);
@@ -45,5 +45,13 @@ impl LocalReads {
     /// may want to do that on another thread.
     pub fn take_outdated(&mut self, store: &Store) -> Option<Store> {
         self.store_copy.take_if(|store_copy| store_copy.last_applied() <= store.last_applied())
+    }
+}
+
+fn refusal_for(error: LocalReadError) -> Answer {
+    match error {
+        LocalReadError::UntrustedDisk => Answer::not_ready("the cluster does not trust its disk"),
+        LocalReadError::CommitUnknown => Answer::not_ready("it does not know yet which entries are committed"),
+        LocalReadError::MissingEntry(id) => Answer::not_ready(&format!("it is missing committed entry {id}")),
     }
 }

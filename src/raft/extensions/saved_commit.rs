@@ -11,6 +11,14 @@
 use crate::raft::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
 
+/// Why a node's copy of the data may be incomplete, so that it must refuse local reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LocalReadError {
+    UntrustedDisk,
+    CommitUnknown,
+    MissingEntry(EntryId),
+}
+
 impl Raft {
     /// Takes the contents of the file `committed`: the entry `last`, and the checksum of the log up to it. Call it
     /// before the first `step`. If the log lacks the entry, the node waits to receive it again, and that `step` reports
@@ -42,11 +50,11 @@ impl Raft {
         self.log.range(applied + 1, last)
     }
 
-    /// Returns the reason to refuse local reads, if this node's copy of the data may be incomplete.
-    pub(crate) fn local_read_error(&self) -> Option<String> {
+    /// Returns the reason to refuse local reads, if there is one.
+    pub(crate) fn local_read_error(&self) -> Option<LocalReadError> {
         // The cluster believes that this node has lost its data directory (`trust.rs`).
         if !self.trust.may_serve_reads(self.leader(), self.log.registrations()) {
-            return Some("the cluster does not trust its disk".into());
+            return Some(LocalReadError::UntrustedDisk);
         }
 
         // Allow reads if this log contradicts the leader's: it is never repaired, and its data may exist nowhere else.
@@ -55,8 +63,8 @@ impl Raft {
         }
 
         match &self.saved_commit {
-            SavedCommit::Unknown => Some("it does not know yet which entries are committed".into()),
-            SavedCommit::Missing(missing) => Some(format!("it is missing committed entry {}", missing.id)),
+            SavedCommit::Unknown => Some(LocalReadError::CommitUnknown),
+            SavedCommit::Missing(missing) => Some(LocalReadError::MissingEntry(missing.id)),
             SavedCommit::UpTo(_) => None,
         }
     }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::missing_entry::MAX_TERM_LAG;
+use super::saved_commit::LocalReadError;
 use crate::event::EventKind;
 use crate::raft::ready::{Effect, Input};
 use crate::raft::rules::{Paper, Rules};
@@ -422,7 +423,7 @@ fn refusal_of_a_follower_stops_reads_only_while_there_is_no_leader() {
     let refusal = Message { term: 1, body: Body::Refused { disk: DiskId(99) } };
 
     step(&mut raft, Input::Message { from: node_3, message: refusal });
-    assert_eq!(raft.local_read_error().as_deref(), Some("the cluster does not trust its disk"));
+    assert_eq!(raft.local_read_error(), Some(LocalReadError::UntrustedDisk));
 
     step(&mut raft, from_peer(2, heartbeat(EntryId::ZERO, 0)));
     assert_eq!(raft.local_read_error(), None);
