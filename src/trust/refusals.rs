@@ -21,11 +21,20 @@ use crate::event::Reason;
 use crate::event::advice::{lost_disk_help, readmit_commands};
 use crate::types::{DiskId, Hello, NodeId, Term};
 
+/// What a node must do about a peer's refusal of its disk.
+#[derive(Debug, PartialEq, Eq)]
+pub struct DiskRefusal {
+    /// The error to print.
+    pub message: String,
+    /// Whether the node must stop voting and starting elections.
+    pub must_step_down: bool,
+}
+
 // The start and the end of a refusal.
 impl Trust {
     /// Handles a refusal from `peer`, which expects this node to have `expected_disk`. Returns `None` if the refusal is
-    /// ignored. Otherwise returns the message to log, and whether this node must stop voting and starting elections.
-    pub fn on_refusal(&mut self, peer: NodeId, expected_disk: DiskId, log: &DiskEntries) -> Option<(String, bool)> {
+    /// ignored.
+    pub fn on_refusal(&mut self, peer: NodeId, expected_disk: DiskId, log: &DiskEntries) -> Option<DiskRefusal> {
         let node = self.local.node;
         let local_disk = self.local.disk.id;
 
@@ -37,8 +46,8 @@ impl Trust {
         }
         self.refused_by.insert(peer);
 
-        let must_stop = self.believes_refusals();
-        let text = if must_stop {
+        let must_step_down = self.believes_refusals();
+        let message = if must_step_down {
             let location = match &self.data_dir {
                 Some(dir) => format!(" in {dir}"),
                 None => String::new(),
@@ -51,7 +60,7 @@ impl Trust {
         } else {
             format!("{peer} does not trust this node's disk, and expects disk {expected_disk}; this may be temporary")
         };
-        Some((text, must_stop))
+        Some(DiskRefusal { message, must_step_down })
     }
 
     /// Calls `clear_distrust`, unless the peer was already trusted with this hello or a newer one. Such a hello must

@@ -91,13 +91,13 @@ impl Raft {
 impl Raft {
     /// Handles a peer's `Refused`: the peer refuses this node, and expects it to have `disk`.
     pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {
-        let Some((error, must_step_down)) = self.trust.on_refusal(from, disk, self.log.registrations()) else {
+        let Some(refusal) = self.trust.on_refusal(from, disk, self.log.registrations()) else {
             // This node's own log already says the same, or the message reports a conflicting log (`divergence.rs`).
             return;
         };
 
-        self.report_repeated_error(&error);
-        if must_step_down {
+        self.report_repeated_error(&refusal.message);
+        if refusal.must_step_down {
             self.step_down_if_ineligible();
         }
     }
