@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::event::{Event, PeerState, Reason};
+use crate::event::{Event, Reason};
 use crate::play::Direction;
 use crate::play::bugs::Bug;
 use crate::play::state::{VirtualCluster, VirtualNode};
@@ -152,7 +152,7 @@ impl ClusterState {
         for peer in running_nodes {
             let misses_crash = undetected && self.is_leader(peer);
             if !misses_crash {
-                self.step(peer, Input::Peer { peer: id, state: PeerState::Lost, why: Reason::Closed });
+                self.step(peer, Input::PeerLost { peer: id, why: Reason::Closed });
             }
         }
     }
@@ -188,7 +188,7 @@ impl ClusterState {
         }
 
         // `why` is only printed. A real node passes the peer's address, so `Closed` is just a placeholder.
-        let connected_to = |peer| Input::Peer { peer, state: PeerState::Connected, why: Reason::Closed };
+        let connected_to = |peer| Input::PeerConnected { peer, address: String::new() };
         for &peer in &peers {
             self.step(id, connected_to(peer));
             if !unaware_peers.contains(&peer) {

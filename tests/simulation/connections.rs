@@ -63,7 +63,13 @@ impl World {
     /// Queues the input even if the node's inbox is full. In production it is never dropped either, because the thread
     /// that reports it blocks until the inbox has room.
     fn push_peer_state(&mut self, node: usize, peer: usize, state: PeerState) {
-        let input = Input::Peer { peer: self.nodes[peer].id, state, why: "simulated".to_owned().into() };
+        let peer = self.nodes[peer].id;
+        let text = "simulated".to_owned();
+        let input = match state {
+            PeerState::Connected => Input::PeerConnected { peer, address: text },
+            PeerState::Lost => Input::PeerLost { peer, why: text.into() },
+            PeerState::Offline => Input::PeerOffline { peer, why: text.into() },
+        };
         self.nodes[node].push_to_inbox(Incoming::Input(input));
     }
 

@@ -11,7 +11,7 @@ use super::faults::LinkFaults;
 use super::link::MIN_CONNECTION_AGE;
 use super::outbox::OutboxItem;
 use super::tests::{Connection, MockPeer, NO_REPLY_TIMEOUT, append_entries, chunk, vote, wait_for};
-use crate::event::{PeerState, Reason};
+use crate::event::Reason;
 use crate::node::inbox::Incoming;
 use crate::node::limits::{BACK_OFF_RANGE, BAD_REQUEST_BACK_OFF};
 use crate::raft::ready::Input;
@@ -34,7 +34,7 @@ fn take_reports(peer: &MockPeer) -> Vec<Incoming> {
 
 fn reason_for_loss(peer: &MockPeer) -> Option<Reason> {
     take_reports(peer).into_iter().find_map(|report| match report {
-        Incoming::Input(Input::Peer { state: PeerState::Lost, why, .. }) => Some(why),
+        Incoming::Input(Input::PeerLost { why, .. }) => Some(why),
         _ => None,
     })
 }

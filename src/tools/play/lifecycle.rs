@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::bugs::Bug;
 use super::members::Direction;
 use super::state::{TraceItem, VirtualCluster, VirtualNode};
-use crate::event::{Event, EventKind, PeerState, Reason, StartSettings};
+use crate::event::{Event, EventKind, Reason, StartSettings};
 use crate::policy::Window;
 use crate::raft::ready::{Batch, Input};
 use crate::raft::rules::{Paper, Rules};
@@ -240,9 +240,7 @@ impl VirtualCluster {
     /// Tells the sender of `link` that its connection to the receiver is open.
     pub fn connect(&mut self, link: Direction) -> Result<(), String> {
         let (from, to) = link;
-        // In place of a reason, the log line of a new connection shows the peer's address.
-        let address = Reason::Other(format!("{to}:1234"));
-        let input = Input::Peer { peer: to, state: PeerState::Connected, why: address };
+        let input = Input::PeerConnected { peer: to, address: format!("{to}:1234") };
         self.handle_inputs(from, vec![input])
     }
 
@@ -251,7 +249,7 @@ impl VirtualCluster {
         self.in_flight.retain(|envelope| envelope.link != link);
 
         let (from, to) = link;
-        let input = Input::Peer { peer: to, state: PeerState::Lost, why: Reason::Closed };
+        let input = Input::PeerLost { peer: to, why: Reason::Closed };
         self.handle_inputs(from, vec![input])
     }
 

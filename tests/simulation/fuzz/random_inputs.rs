@@ -6,7 +6,6 @@
 //! document all fields.
 
 use super::{ANY_CHECKSUM, NODE_2, NODE_3, append_command, hello};
-use crate::event::PeerState;
 use crate::raft::ready::Input;
 use crate::simulation::profile::pick;
 use crate::text::random::Random;
@@ -33,7 +32,7 @@ pub fn random_input(rng: &mut Random, current_term: Term, token: Token) -> Input
         1 => Input::Read { token },
         2 => Input::Readmit { token, node: NodeId(rng.below(5)) },
         3 => Input::Hello { hello },
-        4 => Input::Peer { peer, state: PeerState::Connected, why: String::new().into() },
+        4 => Input::PeerConnected { peer, address: String::new() },
         5 | 6 => Input::HeartbeatDue,
         7 => Input::ElectionTimeout,
         _ => {
