@@ -130,9 +130,7 @@ fn client_json(request: &ClientRequest) -> Json {
         RequestState::NodeSteppedDown(answer) => {
             ("failed", format!("error when {} stepped down: {}", request.to, answer.words))
         }
-        RequestState::Answered(answer) if answer.not_leader().is_some() => {
-            ("failed", format!("error: {}", answer.words))
-        }
+        RequestState::Answered(answer) if answer.not_leader.is_some() => ("failed", format!("error: {}", answer.words)),
         RequestState::Answered(answer) => ("answered", format!("answer: {}", answer.words)),
     };
     Json::object(members! { to: request.to, request: request.text.as_str(), state: state, answer: answer })

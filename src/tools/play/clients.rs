@@ -9,13 +9,9 @@ use crate::event::notice::NotLeader;
 use crate::raft::ready::{Committed, Refusal};
 use crate::requests::{Response, Routing};
 use crate::store::{Applied, Store};
-use crate::types::field::node_id;
-use crate::types::{Command, EntryId, LOG_KEY, NodeId, Token};
+use crate::types::{Command, LOG_KEY, NodeId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
-/// The beginning of a redirect in the simulation's output. The leader's name follows.
-const REDIRECT: &str = "redirect ";
-const NO_LEADER: &str = "no leader";
 /// A read of a longer list shows only the number of strings.
 const MAX_LISTED_STRINGS: usize = 100;
 
@@ -66,7 +62,12 @@ impl VirtualCluster {
         let Some(response) = self.node(id).requests.refused(token, refusal) else { return };
 
         let text = summarize_reply(&response, None);
-        self.record_reply(response.client, text, None);
+        let not_leader = match response.answer {
+            Answer::Redirect { leader, .. } => Some(NotLeader::Redirected { leader }),
+            Answer::Error { code: ErrorCode::NoLeader, .. } => Some(NotLeader::NoLeader),
+            _ => None,
+        };
+        self.record_reply(response.client, ClientAnswer { words: text, place: None, not_leader });
     }
 
     /// Applies a committed entry, and replies to its client if one is waiting.
@@ -77,7 +78,7 @@ impl VirtualCluster {
 
         let text = summarize_reply(&response, Some(applied));
         let appended_entry = if let Applied::Ok(entry_id) = applied { Some(entry_id) } else { None };
-        self.record_reply(response.client, text, appended_entry);
+        self.record_reply(response.client, ClientAnswer { words: text, place: appended_entry, not_leader: None });
     }
 
     /// Replies to a linearizable read that the algorithm has confirmed.
@@ -86,14 +87,12 @@ impl VirtualCluster {
         let Some((Request::Get { key, .. }, label)) = node.requests.take_confirmed_read(token) else { return };
 
         let text = format_list(&node.store, &key);
-        self.record_reply(label, text, None);
+        self.record_reply(label, ClientAnswer { words: text, place: None, not_leader: None });
     }
 
     /// Adds the reply to the output of the run.
-    fn record_reply(&mut self, label: String, text: String, appended_entry: Option<EntryId>) {
-        self.work_used += label.len() + text.len();
-
-        let answer = ClientAnswer { words: text, place: appended_entry };
+    fn record_reply(&mut self, label: String, answer: ClientAnswer) {
+        self.work_used += label.len() + answer.words.len();
         self.trace.push(TraceItem::Client { at: self.now, request: label, answer: Some(answer) });
     }
 }
@@ -110,7 +109,7 @@ fn summarize_reply(response: &Response<String>, applied: Option<Applied>) -> Str
             Some(Applied::Readmitted(_)) => format!("readmitted by {id}"),
             _ => answer.to_string(),
         },
-        Answer::Redirect { leader, .. } => format!("{REDIRECT}{leader}"),
+        Answer::Redirect { leader, .. } => format!("redirect {leader}"),
         Answer::Unknown { id, .. } => format!("unknown, {id} may still be committed"),
         Answer::Error { code, text } => match applied {
             Some(Applied::Full { id }) => format!("full, refused by {id}"),
@@ -122,7 +121,7 @@ fn summarize_reply(response: &Response<String>, applied: Option<Applied>) -> Str
 
 fn summarize_error(code: &ErrorCode, full_text: &str, request: &Request) -> String {
     match code {
-        ErrorCode::NoLeader => NO_LEADER.to_string(),
+        ErrorCode::NoLeader => "no leader".to_string(),
         ErrorCode::Busy => "busy".to_string(),
         ErrorCode::SessionGap { expected } => format!("session-gap, expected {expected}"),
         ErrorCode::SessionExpired => "session-expired".to_string(),
@@ -150,36 +149,5 @@ pub fn format_list(store: &Store, key: &str) -> String {
         0 => "nothing".to_string(),
         1..=MAX_LISTED_STRINGS => strings.join(", "),
         count => format!("{count} strings"),
-    }
-}
-
-impl ClientAnswer {
-    /// Parses a reply that rejects a request because the node is not the leader. Returns `None` for other replies.
-    pub fn not_leader(&self) -> Option<NotLeader> {
-        if self.words == NO_LEADER {
-            return Some(NotLeader::NoLeader);
-        }
-
-        let leader_name = self.words.strip_prefix(REDIRECT)?;
-        let leader = node_id(leader_name)?;
-        Some(NotLeader::Redirected { leader })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rejections_by_a_follower_round_trip() {
-        let leader = NodeId(2);
-        for (answer, expected) in [
-            (Answer::Redirect { leader, address: String::new() }, Some(NotLeader::Redirected { leader })),
-            (Answer::error(ErrorCode::NoLeader, ""), Some(NotLeader::NoLeader)),
-            (Answer::error(ErrorCode::Busy, ""), None),
-        ] {
-            let response = Response { client: String::new(), request: Request::Status, answer, line: None };
-            assert_eq!(ClientAnswer { words: summarize_reply(&response, None), place: None }.not_leader(), expected);
-        }
     }
 }

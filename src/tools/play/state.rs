@@ -12,6 +12,7 @@ use super::bugs::Bug;
 use super::members::{Direction, Members};
 use super::network::{Cuts, Pending};
 use crate::event::Event;
+use crate::event::notice::NotLeader;
 use crate::policy::Window;
 use crate::raft::ready::{Input, Unsynced};
 use crate::raft::{Config, Raft};
@@ -50,6 +51,8 @@ pub struct ClientAnswer {
     pub words: String,
     /// The id of the entry that contains the client's string, or `None` if nothing was appended.
     pub place: Option<EntryId>,
+    /// Set if the node has redirected the client, or knows no leader.
+    pub not_leader: Option<NotLeader>,
 }
 
 /// An observable event of a run.
