@@ -72,7 +72,6 @@ pub use network::InFlight;
 use output::run_line;
 pub use output::{LineContent, PlayedStory, RunLine};
 pub use playback::story;
-pub use playback::story_with_variables;
 pub use script::{Line, MAX_STORY, Story, read_story};
 pub use state::ClientAnswer;
 pub use variables::{FollowerIndexes, NodeVariables, Variables};

@@ -16,6 +16,7 @@ use super::claims::Finding;
 use super::goal::Score;
 use super::network::InFlight;
 use super::state::{ClientAnswer, TraceItem};
+use super::variables::Variables;
 use crate::event::mark::Marker;
 use crate::event::{Event, EventKind};
 use crate::text::TimeOfDay;
@@ -27,6 +28,8 @@ pub struct PlayedStory {
     pub lines: Vec<RunLine>,
     /// The messages that stayed in flight after the story line that sent them.
     pub messages: Vec<InFlight>,
+    /// Each change of the nodes' variables.
+    pub variables: Vec<Variables>,
     /// The user's progress towards the goals, if the story has any.
     pub score: Option<Score>,
     /// The error for the line that could not be parsed or executed, if any. The run stops before that line.

@@ -33,26 +33,19 @@ const CLAIM_COST_DIVISOR: usize = 8;
 
 /// Plays a story in virtual time.
 pub fn story(text: &str) -> PlayedStory {
-    let (run, _) = story_with_variables(text);
-    run
-}
-
-/// Like [`story`], but also returns each change of the nodes' variables.
-pub fn story_with_variables(text: &str) -> (PlayedStory, Vec<Variables>) {
     let Story { lines, wrong: parse_error } = Story::read(text);
 
     let mut playback = Playback::default();
     // The seed determines the random ids of the nodes' disks, which must differ between stories.
     playback.cluster.disk_seed = checksum(&lines).into();
 
-    let mut history = Vec::new();
     for (step, line) in (1..).zip(lines) {
         if let Err(reason) = playback.play_line(step, &line) {
-            return (playback.finish(Some(line.error_message(&reason))), history);
+            return playback.finish(Some(line.error_message(&reason)));
         }
-        variables::record(&mut history, step, &playback.cluster);
+        variables::record(&mut playback.variables, step, &playback.cluster);
     }
-    (playback.finish(parse_error), history)
+    playback.finish(parse_error)
 }
 
 fn checksum(lines: &[Line]) -> u32 {
@@ -75,6 +68,7 @@ struct Playback {
     message_log: MessageLog,
     /// Tracks which log entries contain the story's strings. Claims about strings need this.
     entries: Entries,
+    variables: Vec<Variables>,
     goals: Vec<Goal>,
     /// The number of moves so far.
     moves: usize,
@@ -173,7 +167,13 @@ impl Playback {
         move_counts.push(self.moves);
         let score = Score::of(&self.goals, self.setup_moves, &move_counts, |claim, range| self.holds(claim, range));
 
-        PlayedStory { lines: self.output, messages: self.message_log.messages, score, wrong: error }
+        PlayedStory {
+            lines: self.output,
+            messages: self.message_log.messages,
+            variables: self.variables,
+            score,
+            wrong: error,
+        }
     }
 
     /// Returns whether `claim` holds for the output lines in `range`.
