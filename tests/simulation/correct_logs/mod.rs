@@ -130,8 +130,8 @@ fn saved_text_gives_the_same_result() {
     let mut rng = Random::from_seed(4);
     for (index, (label, _, transform)) in TRANSFORMATIONS.into_iter().enumerate() {
         let files = transform(&node_lines(SAVED_RUNS[index % SAVED_RUNS.len()]), &mut rng);
-        let (logs, texts) = read_files(LogReader::keeping_text(), &files).finish_with_text();
-        let reread_logs = read_files(LogReader::new(), &[texts.join("\n")]).finish();
+        let logs = read_files(LogReader::keeping_text(), &files).finish();
+        let reread_logs = read_files(LogReader::new(), &[logs.texts.join("\n")]).finish();
         assert_eq!(LineCounts::of(&reread_logs), LineCounts::of(&logs), "{label}");
     }
 }

@@ -97,13 +97,13 @@ pub struct LogReader {
     files_with_notice: BTreeSet<u32>,
 }
 
-// The public interface: add files or lines, and then call one of the `finish` methods.
+// The public interface: add files or lines, and then call `finish`.
 impl LogReader {
     pub fn new() -> LogReader {
         LogReader::default()
     }
 
-    /// Creates a reader for [`LogReader::finish_with_text`].
+    /// Creates a reader that also fills in [`Logs::texts`].
     pub fn keeping_text() -> LogReader {
         LogReader { keeps_text: true, ..LogReader::default() }
     }
@@ -141,6 +141,7 @@ impl LogReader {
     /// Groups the lines by the process that printed them, and the processes by experiment (run). Then sorts the lines.
     pub fn finish(mut self) -> Logs {
         self.free_unused_memory();
+        let original_texts = self.keeps_text.then(|| OriginalTexts::new(&self.lines, self.texts));
 
         let grouped = processes::group(self.lines);
         let memberships = runs::memberships(&grouped.processes);
@@ -152,37 +153,15 @@ impl LogReader {
         logs.run_on = self.lost_newlines_at;
         logs.event_bytes = self.memory.event_bytes;
         logs.note_lost_lines(self.files_with_notice);
-        logs
-    }
+        logs.has_garbled_line = has_garbled_line(&logs, &self.maybe_garbled);
 
-    /// Like [`LogReader::finish`], but also returns whether a wrong encoding may have changed a line that has no valid
-    /// mark.
-    pub fn finish_and_check_encoding(mut self) -> (Logs, bool) {
-        let maybe_garbled = std::mem::take(&mut self.maybe_garbled);
-        let logs = self.finish();
-
-        // A line whose mark is valid is intact, however it looks. `is_sure` says that the mark is valid.
-        let changed_places = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. })).map(Hole::place);
-        let places_without_valid_mark = logs.lines.iter().filter(|line| !line.is_sure).map(|line| line.place);
-        let mut suspect_places = changed_places.chain(places_without_valid_mark);
-        let has_garbled_line = suspect_places.any(|place| maybe_garbled.contains(&place));
-        (logs, has_garbled_line)
-    }
-
-    /// Like [`LogReader::finish`], but also returns the text of the nodes' lines, in order and including damaged lines.
-    /// If lines were lost, the notice that says so comes first.
-    pub fn finish_with_text(mut self) -> (Logs, Vec<Box<str>>) {
-        // Without `keeps_text`, all texts are empty.
-        self.texts.resize(self.lines.len(), Box::default());
-        self.free_unused_memory();
-
-        let texts = OriginalTexts::new(&self.lines, std::mem::take(&mut self.texts));
-        let logs = self.finish();
-        let mut sorted_texts = texts.in_order_of(&logs);
-        if logs.has_lost_lines() && !sorted_texts.is_empty() {
-            sorted_texts.insert(0, LINES_LOST.into());
+        if let Some(original_texts) = original_texts {
+            logs.texts = original_texts.in_order_of(&logs);
+            if logs.has_lost_lines() && !logs.texts.is_empty() {
+                logs.texts.insert(0, LINES_LOST.into());
+            }
         }
-        (logs, sorted_texts)
+        logs
     }
 
     /// Frees what only the reading has needed.
@@ -192,6 +171,13 @@ impl LogReader {
         self.lines.shrink_to_fit();
         self.texts.shrink_to_fit();
     }
+}
+
+/// Returns whether a line without a valid mark is in `maybe_garbled`. A line with one is intact, however it looks.
+fn has_garbled_line(logs: &Logs, maybe_garbled: &BTreeSet<FilePlace>) -> bool {
+    let changed_places = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. })).map(Hole::place);
+    let unverified_places = logs.lines.iter().filter(|line| !line.is_sure).map(|line| line.place);
+    changed_places.chain(unverified_places).any(|place| maybe_garbled.contains(&place))
 }
 
 // Step 1: cut a file into input lines.

@@ -83,7 +83,7 @@ fn with_prefix(container: &str, lines: &[String]) -> String {
 fn saved_text(input: &str) -> String {
     let mut reader = LogReader::keeping_text();
     assert!(reader.read("x", input.as_bytes()).is_ok());
-    reader.finish_with_text().1.join("\n")
+    reader.finish().texts.join("\n")
 }
 
 /// Asserts that all 24 orders of the containers give the same saved run, in which node_3 has the `expected` lines.
@@ -188,8 +188,8 @@ fn prefix_with_a_time_and_a_container_name_is_removed() {
 fn saved_text_keeps_the_gap_before_unmarked_lines_in_another_file() {
     let mut reader = LogReader::keeping_text();
     [HEARTBEAT, START].iter().for_each(|text| assert!(reader.read("x", text.as_bytes()).is_ok()));
-    let (logs, texts) = reader.finish_with_text();
-    let text = texts.join("\n");
+    let logs = reader.finish();
+    let text = logs.texts.join("\n");
     for holes in [logs.holes, read(&[&text]).holes] {
         assert!(matches!(holes[..], [Hole::StartsLate { .. }]), "{holes:?}\n{text}");
     }
