@@ -17,7 +17,7 @@ use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
 use raft_lab::session::question::IdempotentRequest;
 use raft_lab::text::{MAX_NUMBER, number};
-use raft_lab::types::field::client_id;
+use raft_lab::types::field::parse_client_id;
 use raft_lab::types::{ClientId, EntryId, Index, Session};
 use raft_lab::wire::client::{Answer, ErrorCode};
 
@@ -236,7 +236,7 @@ pub struct ResumeToken {
 impl ResumeToken {
     pub fn parse(text: &str) -> Option<ResumeToken> {
         let (session, earlier_changes) = text.split_once('+').unwrap_or((text, "0"));
-        Some(ResumeToken { session: client_id(session)?, earlier_changes: number(earlier_changes)? })
+        Some(ResumeToken { session: parse_client_id(session)?, earlier_changes: number(earlier_changes)? })
     }
 
     /// Returns a lower bound on the log index of the interrupted command's first change.

@@ -9,7 +9,7 @@ use std::thread;
 use raft_lab::event::paint::is_ansi_terminal;
 use raft_lab::stdio;
 use raft_lab::types::NodeId;
-use raft_lab::types::field::named_node;
+use raft_lab::types::field::parse_node_name_or_number;
 
 use super::foreground_terminal::{ForegroundTerminal, POLL_INTERVAL, Poller};
 use super::thread::start_thread;
@@ -153,8 +153,8 @@ fn parse_command(line: &str) -> ConsoleCommand {
         [] => Some(ConsoleCommand::NotACommand(COMMANDS.to_string())),
         ["help" | "?"] => Some(ConsoleCommand::Help),
         ["quit" | "exit"] => Some(ConsoleCommand::Quit),
-        ["stop" | "kill", node] => named_node(node).map(ConsoleCommand::Stop),
-        ["start", node] => named_node(node).map(ConsoleCommand::Start),
+        ["stop" | "kill", node] => parse_node_name_or_number(node).map(ConsoleCommand::Stop),
+        ["start", node] => parse_node_name_or_number(node).map(ConsoleCommand::Start),
         _ => None,
     };
     command.unwrap_or_else(|| ConsoleCommand::NotACommand(format!("invalid command {:?}; {COMMANDS}", line.trim_end())))

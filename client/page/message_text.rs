@@ -45,7 +45,7 @@ fn symbol_and_kind(body: &Body) -> (&'static str, &'static str) {
         Body::Matched { .. } => ("✓", "AppendEntries reply"),
         Body::Rejected { .. } | Body::TermIsOver => ("✗", "AppendEntries reply"),
         Body::InstallSnapshot { .. } => ("+", "InstallSnapshot"),
-        Body::SnapshotTaken { .. } => ("✓", "InstallSnapshot reply"),
+        Body::InstallSnapshotReply { .. } => ("✓", "InstallSnapshot reply"),
         // No built-in story has a slow link or a lost disk.
         Body::Receiving | Body::Refused { .. } => ("•", "notice"),
     }
@@ -77,7 +77,7 @@ fn fields(body: &Body, variables: &[Variable]) -> Vec<(&'static str, String)> {
         Body::Rejected { prev, conflict, .. } => {
             fields.push(("success", "false".to_string()));
             let reason = match conflict {
-                Conflict::Lacks(index) if *index <= prev.index => "my log is too short".to_string(),
+                Conflict::ResumeAt(index) if *index <= prev.index => "my log is too short".to_string(),
                 _ => format!("I lack {prev}"),
             };
             fields.push(("because", reason));

@@ -75,7 +75,7 @@ fn entry_text(strings: Vec<Arc<str>>) -> String {
     let command = if let [text] = &strings[..] {
         Command::Append { session: None, text: text.clone() }
     } else {
-        let write = KeyWrite { kind: WriteKind::Append, key: LOG_KEY.into(), values: strings, plain: false };
+        let write = KeyWrite { kind: WriteKind::Append, key: LOG_KEY.into(), values: strings, legacy_quoting: false };
         Command::Write { session: None, write: Arc::new(write) }
     };
     EntryText::of(&command).to_string()

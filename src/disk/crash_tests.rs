@@ -286,7 +286,7 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
         encode_log(&OWNER, &[opening]).0
     };
     let id = meta.last;
-    let bad_checksum = edited_log(&|records| records[0] = Record::Base { id, sum: meta.sum ^ 1 });
+    let bad_checksum = edited_log(&|records| records[0] = Record::Base { id, checksum: meta.checksum ^ 1 });
     assert_rejected(&[], &[(1, &wal1), (2, &bad_checksum)], 2, "has checksum");
     assert_rejected(&[(2, meta)], &[(2, &bad_checksum)], 2, "the snapshot has checksum");
     let earlier = SnapshotMeta { last: history.0.entry(1).unwrap().id, ..meta };
@@ -301,7 +301,7 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
     assert_rejected(&[], &[(1, &wal1), (2, &two_bases)], 2, "only allowed at the start of a file");
     assert_rejected(&[], &[(1, &wal2)], 1, "only allowed at the start of a file");
     // An interrupted install leaves a log file without its snapshot. It is discarded, unless more was written after it.
-    let unknown_base = Record::Base { id: crate::types::EntryId::new(9, 1), sum: 1 };
+    let unknown_base = Record::Base { id: crate::types::EntryId::new(9, 1), checksum: 1 };
     let missing_base = encode_log(&OWNER, &[vec![unknown_base.clone(), vote(1, 1)]]).0;
     assert_eq!(recover(&[], &[(1, &wal1), (2, &missing_base)]).unwrap().discard, [2]);
     let continued = encode_log(&OWNER, &[vec![unknown_base, vote(1, 1)], vec![entry(10, 1, "ten")]]).0;
@@ -321,7 +321,7 @@ fn flipped_bit_in_a_later_file_is_detected() {
     let wal2 = encode_log(&OWNER, &[History(before.clone()).opening_records(1), vec![entry(3, 1, "three")]]).0;
     let (meta, _) = history.snapshot(1);
     let compacted = |mut log: Persistent| {
-        log.compact(meta.last, meta.sum);
+        log.compact(meta.last, meta.checksum);
         log
     };
     for i in 0..wal2.len() {

@@ -23,8 +23,8 @@ use crate::types::{
 
 pub(super) fn put(index: u64, term: u64, key: &str, values: &[&str]) -> Record {
     let values = values.iter().map(|value| (*value).into()).collect();
-    // `plain: true` is only for entries in the first release's format.
-    let write = KeyWrite { kind: WriteKind::Put, key: key.into(), values, plain: false };
+    // `legacy_quoting: true` is only for entries in the first release's format.
+    let write = KeyWrite { kind: WriteKind::Put, key: key.into(), values, legacy_quoting: false };
     Record::Entry(Entry {
         id: EntryId::new(index, term),
         command: Command::Write { session: None, write: write.into() },
@@ -62,7 +62,7 @@ impl History {
     /// `index`, and all state after it.
     pub(super) fn opening_records(&self, index: u64) -> Vec<Record> {
         let Persistent { current_term, voted_for, identity, entries, .. } = &self.0;
-        let base = Record::Base { id: self.0.entry(index).unwrap().id, sum: self.checksum(index) };
+        let base = Record::Base { id: self.0.entry(index).unwrap().id, checksum: self.checksum(index) };
         let mut records = vec![base, Record::Vote { term: *current_term, voted_for: *voted_for }];
         records.push(Record::Identity(identity.clone()));
         records.extend(entries[index as usize..].iter().cloned().map(Record::Entry));
@@ -120,7 +120,7 @@ impl Published {
 
 /// Returns a record with a cluster id and the disk ids of two nodes.
 pub(super) fn identity() -> Record {
-    let disk = |id, since| Disk { id: DiskId(id), since };
+    let disk = |id, readmitted_by| Disk { id: DiskId(id), readmitted_by };
     let disks = [(NodeId(1), disk(6, EntryId::ZERO)), (NodeId(2), disk(7, EntryId::new(2, 1)))].into();
     Record::Identity(crate::types::Identity { cluster: Some(crate::types::ClusterId(6)), disks })
 }

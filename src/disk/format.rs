@@ -204,10 +204,10 @@ fn read_peer(text: &str) -> Result<(NodeId, Disk), TextError> {
     let mut tokens = Tokens::new(text);
     let node = tokens.value("the peer")?;
     let id = tokens.field("disk=")?;
-    // `since` is the entry that admitted this disk in place of a lost one. A node's first disk has none.
-    let since = if tokens.is_empty() { EntryId::ZERO } else { tokens.field("since=")? };
+    // `readmitted_by` is the entry that admitted this disk in place of a lost one. A node's first disk has none.
+    let readmitted_by = if tokens.is_empty() { EntryId::ZERO } else { tokens.field("since=")? };
     tokens.end()?;
-    Ok((node, Disk { id, since }))
+    Ok((node, Disk { id, readmitted_by }))
 }
 
 /// Converts a snapshot to the current format. Returns `None` if it does not have format 1.

@@ -57,7 +57,7 @@ fn interrupted_upgrade_loses_nothing() {
         assert_eq!(is_reported, is_old, "{fixture}: {:?}", opened.notes);
         let disks = &opened.persistent.identity.disks;
         assert!(disks.len() >= 2 && !opened.new_disk, "{disks:?}");
-        assert_eq!(disks.values().any(|disk| disk.since > EntryId::ZERO), *fixture == "lost-disk");
+        assert_eq!(disks.values().any(|disk| disk.readmitted_by > EntryId::ZERO), *fixture == "lost-disk");
 
         let new = contents(&dir.0);
         let changed_files: Vec<usize> = (0..old.len()).filter(|i| !new.contains(&old[*i])).collect();

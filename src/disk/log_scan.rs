@@ -191,7 +191,7 @@ impl Scanner<'_> {
         }
 
         match *record {
-            Record::Base { id, sum } => self.scanned.base = Some(LogEnd { last: id, sum }),
+            Record::Base { id, checksum } => self.scanned.base = Some(LogEnd { last: id, sum: checksum }),
             Record::Truncate { from } => {
                 // The base is committed, so Raft never truncates it, unless an operator restores the other nodes from
                 // old backups. They may then elect a leader that lacks the entry. If the snapshot was never written,
@@ -230,7 +230,7 @@ impl Scanner<'_> {
                 if meta.last != base.last {
                     return Err(format!("the file starts after {}, but the snapshot ends at {}", base.last, meta.last));
                 }
-                check_base_sum(base, "the snapshot", meta.sum)?;
+                check_base_sum(base, "the snapshot", meta.checksum)?;
             }
             BaseSource::EarlierFiles { previous_base } => {
                 if !self.state.has(base.last) {

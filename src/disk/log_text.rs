@@ -43,7 +43,7 @@ use std::fmt;
 use super::log_line::{RecordPosition, check_line, push_line};
 use super::record::{Owner, WalLine, parse_line, push_owner, push_record};
 use crate::text::find;
-use crate::types::sum::chain_entry;
+use crate::types::checksum::chain_entry;
 use crate::types::{EntryId, MAX_NUMBER, Persistent, Record};
 
 /// The number of the first log file.
@@ -153,7 +153,7 @@ pub(super) fn trim_trailing_nuls(mut bytes: &[u8]) -> &[u8] {
 /// entries 101 to 120 are read.
 pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: EntryId) -> u32 {
     // `log.entries` holds the entries after this prefix.
-    let compacted = LogEnd { last: log.base, sum: log.base_sum };
+    let compacted = LogEnd { last: log.base, sum: log.base_checksum };
 
     let usable_indexes = compacted.last.index..=id.index;
     let known = match checkpoint {

@@ -12,7 +12,7 @@
 //! | `identity cluster=… node_1 disk=… since=0@0 node_3 disk=…` | the cluster id, and each node's disk |
 //!
 //! A *disk* is a data directory, identified by a random id. A node that has lost its disk must be *readmitted* with a
-//! new one. `since` is the entry that did so, or `0@0` for a node's first disk.
+//! new one. `readmitted_by` is the entry that did so, or `0@0` for a node's first disk.
 
 use std::fmt::{self, Write};
 
@@ -58,7 +58,7 @@ line_codec! { Record:
     "vote" Vote { term, voted_for } = ["term=" => term, "for=" => voted_for];
     "truncate" Truncate { from } = ["from=" => from];
     "identity" Identity(identity) = ["" => identity];
-    "base" Base { id, sum } = ["" => id, "sum=" => sum];
+    "base" Base { id, checksum } = ["" => id, "sum=" => checksum];
 }
 
 /// Appends the text of `record`.
@@ -75,7 +75,7 @@ fn is_readable(record: &Record) -> bool {
         Record::Vote { term, voted_for } => *term <= MAX_NUMBER && voted_for.as_ref().is_none_or(is_valid_node),
         Record::Truncate { from } => is_valid_positive(*from),
         Record::Identity(identity) => {
-            identity.disks.iter().all(|(node, disk)| is_valid_node(node) && is_valid_id_or_zero(disk.since))
+            identity.disks.iter().all(|(node, disk)| is_valid_node(node) && is_valid_id_or_zero(disk.readmitted_by))
         }
         Record::Base { id, .. } => is_valid_id_or_zero(*id),
         Record::Entry(entry) => {
@@ -89,8 +89,8 @@ fn is_valid_command(command: &Command) -> bool {
     match command {
         Command::Noop => true,
 
-        // `Names` registers the nodes' disks, and `Readmit` replaces a lost one.
-        Command::Names(names) => names.disks.keys().all(is_valid_node),
+        // `RegisterDisks` registers the nodes' disks, and `Readmit` replaces a lost one.
+        Command::RegisterDisks(names) => names.disks.keys().all(is_valid_node),
         Command::Readmit { node, .. } => is_valid_node(node),
 
         Command::Append { session, text } => text.len() <= MAX_TEXT_BYTES && is_valid_session(session),
@@ -174,10 +174,10 @@ impl Field for Identity {
             cluster.push_field("cluster=", out);
         }
 
-        for (node, Disk { id, since }) in &self.disks {
+        for (node, Disk { id, readmitted_by }) in &self.disks {
             node.push_field("", out);
             id.push_field("disk=", out);
-            since.push_field("since=", out);
+            readmitted_by.push_field("since=", out);
         }
     }
 
@@ -190,13 +190,13 @@ impl Field for Identity {
         while !tokens.is_empty() {
             let node = tokens.value("the node")?;
             let id = tokens.field("disk=")?;
-            let since = tokens.field("since=")?;
+            let readmitted_by = tokens.field("since=")?;
 
             let previous_node = identity.disks.keys().next_back();
             if previous_node.is_some_and(|previous| *previous >= node) {
                 return Err(tokens.error(format_args!("{node} is out of order")));
             }
-            identity.disks.insert(node, Disk { id, since });
+            identity.disks.insert(node, Disk { id, readmitted_by });
         }
         Ok(identity)
     }

@@ -43,7 +43,7 @@ pub struct Span {
     pub opening: EntryText,
     /// The text of the last entry.
     pub closing: EntryText,
-    /// The running checksum of the replicated log up to `last` (`types/sum.rs`). `None` if the span is a single
+    /// The running checksum of the replicated log up to `last` (`types/checksum.rs`). `None` if the span is a single
     /// entry that is shown in full.
     pub sum: Option<u32>,
 }
@@ -52,8 +52,8 @@ impl EntryText {
     /// Returns the text to show for a command, abbreviated if it is long.
     pub fn of(command: &Command) -> EntryText {
         match command {
-            // `Names` registers the nodes' disk ids.
-            Command::Noop | Command::Names(_) => EntryText::Noop,
+            // `RegisterDisks` registers the nodes' disk ids.
+            Command::Noop | Command::RegisterDisks(_) => EntryText::Noop,
 
             Command::Append { text, .. } if text.len() <= MAX_SHOWN_BYTES => EntryText::Text(Arc::clone(text)),
             Command::Append { text, .. } => {

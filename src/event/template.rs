@@ -19,7 +19,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::text::{Tokens, hex, is_hidden, number, plain, unplain};
-use crate::types::field::{checksum, node_id, parse_entry_id};
+use crate::types::field::{parse_checksum, parse_entry_id, parse_node_id};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 
 /// A value that can appear in a template. Its parser must recognize where the value ends.
@@ -263,8 +263,8 @@ template_fields! {
     u64: "{}", |text| number(consume_word(text));
     usize: "{}", |text| u64::parse_from(text)?.try_into().ok();
     // The only `u32` in templates is the checksum of the replicated log.
-    u32: "{:08x}", |text| checksum(consume_word(text));
-    NodeId: "{}", |text| node_id(consume_word(text));
+    u32: "{:08x}", |text| parse_checksum(consume_word(text));
+    NodeId: "{}", |text| parse_node_id(consume_word(text));
     // `parse_entry_id` requires an index and a term of at least 1.
     EntryId: "{}", |text| parse_entry_id(consume_word(text));
     // The id of a data directory has 16 hexadecimal digits.

@@ -25,7 +25,7 @@ impl Raft {
         };
 
         let mut records = vec![
-            Record::Base { id, sum: self.log.checksum(index) },
+            Record::Base { id, checksum: self.log.checksum(index) },
             Record::Vote { term: self.current_term(), voted_for: self.voted_for() },
         ];
         // Extension (`trust.rs`): the ids of the cluster and of the nodes' data directories, if any are known.
@@ -87,6 +87,6 @@ impl Raft {
         }
 
         let entries = new_base - old_base;
-        self.report(EventKind::Compacted { last: meta.last, sum: meta.sum, bytes: meta.bytes, entries });
+        self.report(EventKind::Compacted { last: meta.last, sum: meta.checksum, bytes: meta.bytes, entries });
     }
 }

@@ -175,7 +175,7 @@ impl Raft {
         for peer in self.peers() {
             // Extension (`trust.rs`): this becomes the `disk` of `on_request_vote`. Normally it is `None`.
             let voter_disk = self.trust.readmitted_with(peer, term);
-            self.send(peer, Body::RequestVote { last: self.log.last(), voter: voter_disk });
+            self.send(peer, Body::RequestVote { last: self.log.last(), voter_disk });
         }
 
         // In a cluster of one node, its own vote is a majority.

@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 
 use crate::trust::DiskEntries;
-use crate::types::sum::chain_entry;
+use crate::types::checksum::chain_entry;
 use crate::types::{Command, Entry, EntryId, Index, Persistent, Record, Term};
 
 /// The entries after the snapshot.
@@ -51,7 +51,7 @@ struct PendingBatch {
 impl Log {
     /// Builds the log from the state that was read from disk. All its entries are durable.
     pub fn recover(persistent: &mut Persistent) -> Log {
-        let mut log = Log { base: persistent.base, base_checksum: persistent.base_sum, ..Log::default() };
+        let mut log = Log { base: persistent.base, base_checksum: persistent.base_checksum, ..Log::default() };
         for entry in std::mem::take(&mut persistent.entries) {
             log.push(entry);
         }
@@ -66,8 +66,8 @@ impl Log {
         let previous_checksum = self.checksum(self.last().index);
         self.checksums.push_back(chain_entry(previous_checksum, &entry));
 
-        // `Names` registers the first data directory of one or more nodes, and `Readmit` replaces a lost one.
-        let is_registration = matches!(entry.command, Command::Names(_) | Command::Readmit { .. });
+        // `RegisterDisks` registers the first data directory of one or more nodes, and `Readmit` replaces a lost one.
+        let is_registration = matches!(entry.command, Command::RegisterDisks(_) | Command::Readmit { .. });
         if is_registration {
             self.registrations.insert(entry.id.index, entry.clone());
         }

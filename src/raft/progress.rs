@@ -358,14 +358,14 @@ impl Progress {
         }
         self.commit_sent = self.commit_sent.max(commit.min(last_index));
 
-        let sum = Some(log.checksum(prev_index));
-        Some(Body::AppendEntries { prev, commit, heartbeat, round, entries, sum })
+        let checksum = Some(log.checksum(prev_index));
+        Some(Body::AppendEntries { prev, commit, heartbeat, round, entries, checksum })
     }
 }
 
 /// Returns an AppendEntries that matches any log, because it has no entries and starts before the first index.
 fn empty_request(heartbeat: bool, round: u64) -> Body {
-    Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat, round, entries: Vec::new(), sum: Some(0) }
+    Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat, round, entries: Vec::new(), checksum: Some(0) }
 }
 
 #[cfg(test)]
@@ -415,7 +415,7 @@ mod tests {
     #[test]
     fn slow_follower_receives_the_complete_snapshot() {
         let last = EntryId::new(9, 1);
-        let meta = SnapshotMeta { last, sum: 0, bytes: 1_000_000, crc: 7 };
+        let meta = SnapshotMeta { last, checksum: 0, bytes: 1_000_000, crc: 7 };
         let (mut progress, window) = (Progress::new(10, Duration::ZERO), Window::default());
         progress.start_snapshot();
         // The chunks in flight, oldest first, as (start, end, bytes not read yet).

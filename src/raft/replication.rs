@@ -154,7 +154,7 @@ impl Raft {
         };
 
         // Extension (`leader.rs`): the number of pending requests and their size in bytes are limited.
-        let bytes = command.weight();
+        let bytes = command.memory_size();
         if !leader.has_room_for_write(bytes) {
             self.refuse(token, Refusal::Busy);
             return;
@@ -277,7 +277,7 @@ impl Raft {
         let last_of_term = match hint {
             Conflict::Term(first) => self.log.last_of_term(first.term),
             // The follower's log is too short, so no term conflicts.
-            Conflict::Lacks(_) => None,
+            Conflict::ResumeAt(_) => None,
         };
         let next_index = self.config.rules.next_index(hint, last_of_term);
         if let Some(progress) = self.state.progress(follower) {

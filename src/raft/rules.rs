@@ -136,7 +136,7 @@ pub trait Rules: TrustRules {
         match first_of_term {
             Some(first) => Conflict::Term(first),
             // The follower's log is too short, so the hint is the first index that it lacks.
-            None => Conflict::Lacks(own_last_index + 1),
+            None => Conflict::ResumeAt(own_last_index + 1),
         }
     }
 

@@ -151,7 +151,7 @@ impl Raft {
     /// Tells the leader, if one is known, how many bytes of the snapshot are stored.
     fn send_chunk_ack(&mut self, meta: SnapshotMeta, stored_bytes: u64) {
         if let State::Follower { leader: Some(leader) } = self.state {
-            self.send(leader, Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: stored_bytes });
+            self.send(leader, Body::InstallSnapshotReply { last: meta.last, crc: meta.crc, stored_bytes });
         }
     }
 }
@@ -184,7 +184,7 @@ impl Raft {
 
     /// Figure 13, steps 6 to 8. The term and the vote are kept.
     fn install_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta, identity: &Identity) {
-        let SnapshotMeta { last, sum: checksum, bytes, .. } = meta;
+        let SnapshotMeta { last, checksum, bytes, .. } = meta;
 
         // 6. "If existing log entry has same index and term as snapshot's last included entry, retain log entries
         //    following it." Extension (`divergence.rs`): an entry with another checksum counts as absent.
@@ -214,7 +214,7 @@ impl Raft {
     /// Answers a snapshot whose entries this node has all committed. In Raft, those entries match the leader's.
     /// Extension (`divergence.rs`): this node verifies that before it says so.
     fn on_needless_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta) {
-        let is_match = !self.config.rules.compares_contents() || self.log.has_with_checksum(meta.last, meta.sum);
+        let is_match = !self.config.rules.compares_contents() || self.log.has_with_checksum(meta.last, meta.checksum);
         if is_match {
             self.send_matched(leader, meta.last.index, NO_ROUND);
         } else if meta.last.index < self.log.base().index {

@@ -239,8 +239,8 @@ impl Raft {
         assert_eq!(snapshot_end, base, "the log must begin where the snapshot ends (§7)");
 
         // Extension (`trust.rs`): `hello` is how this node introduces itself on a connection. `Trust` later fills in
-        // `cluster` and `since` from the log.
-        let disk = Disk { id: config.disk, since: EntryId::ZERO };
+        // `cluster` and `readmitted_by` from the log.
+        let disk = Disk { id: config.disk, readmitted_by: EntryId::ZERO };
         let hello = Hello { node: config.id, size: config.size, cluster: None, disk };
 
         let log = Log::recover(&mut persistent);

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use crate::files;
 use crate::text::number;
 use crate::types::NodeId;
-use crate::types::field::node_id;
+use crate::types::field::parse_node_id;
 
 pub(super) const SETTINGS_FILE: &str = "settings";
 pub(super) const UNUSED_NOTICE_FILE: &str = ".notice";
@@ -141,6 +141,6 @@ impl Part {
 
     fn from_file_name(name: &str) -> Option<Part> {
         let (node, part_number) = name.strip_suffix(".log")?.split_once('.')?;
-        Some(Part { node: node_id(node)?, number: number(part_number)? })
+        Some(Part { node: parse_node_id(node)?, number: number(part_number)? })
     }
 }

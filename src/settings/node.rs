@@ -24,7 +24,7 @@ use crate::settings::raw::RawValues;
 use crate::settings::table::{SETTINGS, STOP_WITH_STDIN};
 use crate::text::{MAX_NUMBER, number, str_enum};
 use crate::types::NodeId;
-use crate::types::field::named_node;
+use crate::types::field::parse_node_name_or_number;
 
 pub use super::table::{help, variable_of, variables};
 
@@ -232,7 +232,7 @@ fn resolve_cluster(values: &RawValues) -> Result<Cluster, String> {
 /// Returns the node's own id, which has no default.
 fn resolve_id(values: &RawValues, cluster_size: u64) -> Result<NodeId, String> {
     let expected = format!("expected a number from 1 to {cluster_size} (the cluster size)");
-    let parse_id = |value: &str| match named_node(value) {
+    let parse_id = |value: &str| match parse_node_name_or_number(value) {
         Some(node) if node.0 <= cluster_size => Ok(node),
         _ => Err(format!("{expected}, got {}", quote_input(value))),
     };

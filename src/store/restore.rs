@@ -46,9 +46,9 @@ impl Restore {
 
     /// Sets the data directory (the *disk*) that `node` must use.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
-        // If the disk replaces a lost one, `since` is the entry that readmitted the node.
+        // If the disk replaces a lost one, `readmitted_by` is the entry that readmitted the node.
         if disk.was_readmitted() {
-            self.check_covered(disk.since)?;
+            self.check_covered(disk.readmitted_by)?;
         }
 
         let previous_node = self.store.identity.disks.keys().next_back();

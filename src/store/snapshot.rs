@@ -22,7 +22,7 @@
 //!   kind. The items follow in the same order, sorted within each kind.
 //! - The `cluster` line gives the cluster's random id. It is absent (`clusters=0`) until an entry has set that id.
 //! - A `disk` line gives the id of the data directory that a node must use. If the node was readmitted after losing its
-//!   data, `since` is the entry that readmitted it. Otherwise it is `0@0`.
+//!   data, `readmitted_by` is the entry that readmitted it. Otherwise it is `0@0`.
 //! - The store maps keys to lists of strings. The `string` lines hold the list of the special key `log`, each string
 //!   with the entry that added it.
 //! - In a `key` line, `changed` is the last entry that changed the list.
@@ -89,15 +89,15 @@ impl std::error::Error for SnapshotError {}
 
 /// Writes a snapshot of `store`, whose last applied entry must be `last`. `sum` is the log's running checksum up to
 /// that entry. Does not sync.
-pub fn write(store: &Store, last: EntryId, sum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
+pub fn write(store: &Store, last: EntryId, checksum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
     assert_eq!(store.last_applied(), last.index, "the store is not the one through {last}");
 
     let mut writer = SnapshotWriter { out, buffer: String::new(), lines: 0, bytes: 0, crc: 0 };
-    write_header(&mut writer, store, last, sum)?;
+    write_header(&mut writer, store, last, checksum)?;
     write_items(&mut writer, store)?;
     writer.finish()?;
 
-    Ok(SnapshotMeta { last, sum, bytes: writer.bytes, crc: writer.crc })
+    Ok(SnapshotMeta { last, checksum, bytes: writer.bytes, crc: writer.crc })
 }
 
 fn write_header(writer: &mut SnapshotWriter<impl Write>, store: &Store, last: EntryId, sum: u32) -> io::Result<()> {
@@ -120,8 +120,8 @@ fn write_items(writer: &mut SnapshotWriter<impl Write>, store: &Store) -> io::Re
     if let Some(cluster) = cluster {
         writer.write_line(format_args!("cluster={cluster}"))?;
     }
-    for (node, Disk { id, since }) in disks {
-        writer.write_line(format_args!("disk {node} disk={id} since={since}"))?;
+    for (node, Disk { id, readmitted_by }) in disks {
+        writer.write_line(format_args!("disk {node} disk={id} since={readmitted_by}"))?;
     }
 
     for (id, text) in store.strings().iter() {
@@ -231,7 +231,7 @@ pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotE
     }
     reader.expect_eof()?;
 
-    let meta = SnapshotMeta { last: header.last, sum: header.sum, bytes: reader.bytes, crc: reader.crc };
+    let meta = SnapshotMeta { last: header.last, checksum: header.sum, bytes: reader.bytes, crc: reader.crc };
     Ok((meta, store))
 }
 
@@ -380,8 +380,8 @@ fn read_disk_line(tokens: &mut Tokens) -> Result<(NodeId, Disk), TextError> {
     tokens.literal("disk")?;
     let node = tokens.value("the node")?;
     let id = tokens.field("disk=")?;
-    let since = tokens.field("since=")?;
-    Ok((node, Disk { id, since }))
+    let readmitted_by = tokens.field("since=")?;
+    Ok((node, Disk { id, readmitted_by }))
 }
 
 fn read_string_line(tokens: &mut Tokens) -> Result<(EntryId, Arc<str>), TextError> {

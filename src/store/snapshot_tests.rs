@@ -10,8 +10,8 @@ use crate::store::Applied;
 use crate::store::limits::MAX_SESSIONS;
 use crate::test_util::case_count;
 use crate::text::random::Random;
-use crate::types::sum::chain_entry;
-use crate::types::{ClusterId, Command, DiskId, Entry, KeyWrite, Names, Session, WriteKind};
+use crate::types::checksum::chain_entry;
+use crate::types::{ClusterId, Command, DiskId, DiskRegistration, Entry, KeyWrite, Session, WriteKind};
 
 /// A store and the entries that it has applied.
 #[derive(Default)]
@@ -51,14 +51,14 @@ fn append(session: Option<Session>, text: &str) -> Command {
 
 fn write_command(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Command {
     let values = values.iter().map(|value| (*value).into()).collect();
-    // `plain` would select the legacy string quoting.
-    Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
+    // `legacy_quoting` would select the legacy string quoting.
+    Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, legacy_quoting: false }) }
 }
 
 /// Returns the first command of a log. `Names` registers the cluster id and the id of node 1's data directory (disk).
 fn register_disk(disk: u64) -> Command {
     let disks = BTreeMap::from([(NodeId(1), DiskId(disk))]);
-    Command::Names(Names { cluster: Some(ClusterId(disk)), disks }.into())
+    Command::RegisterDisks(DiskRegistration { cluster: Some(ClusterId(disk)), disks }.into())
 }
 
 /// Returns the history behind the example in the module documentation.
@@ -106,13 +106,16 @@ fn random_command(random: &mut Random, store: &Store, long_text: &Arc<str>) -> C
         5 | 6 => {
             let (key, values) = ("long".into(), vec![long_text.clone()]);
             let kind = if random.one_in(20) { WriteKind::Put } else { WriteKind::Append };
-            Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, plain: false }) }
+            Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, legacy_quoting: false }) }
         }
         roll => {
             let key = ["a", "b", "log", "\"\n", "é", "zz"][random.below(6) as usize];
             let kind = if roll < 10 && key != "log" { WriteKind::Put } else { WriteKind::Append };
             let values: Vec<_> = (0..1 + random.below(3)).map(|_| text(random)).collect();
-            Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }) }
+            Command::Write {
+                session,
+                write: Arc::new(KeyWrite { kind, key: key.into(), values, legacy_quoting: false }),
+            }
         }
     }
 }
@@ -147,7 +150,7 @@ fn module_doc_example_is_valid() {
     let history = example();
     let (meta, text) = history.snapshot();
     assert_eq!(documented, text, "the module doc must show:\n{text}");
-    assert_eq!((meta.last, meta.sum), (EntryId::new(12, 4), history.checksum));
+    assert_eq!((meta.last, meta.checksum), (EntryId::new(12, 4), history.checksum));
     assert_eq!((meta.bytes, meta.crc), (text.len() as u64, crc32(0, text.as_bytes())));
     assert_eq!(read_all(text.as_bytes()), Ok((meta, history.store)));
 }
@@ -166,7 +169,7 @@ fn random_stores_round_trip() {
         let (read_meta, read_store) = read(&mut input).unwrap_or_else(|error| panic!("round {round}: {error}"));
         assert_eq!(read_meta, meta);
         assert!(read_store == history.store, "round {round}");
-        assert!(encode(&read_store, meta.last, meta.sum) == (meta, text), "round {round}");
+        assert!(encode(&read_store, meta.last, meta.checksum) == (meta, text), "round {round}");
     }
 }
 
@@ -270,7 +273,7 @@ fn encoding_is_canonical() {
             let changed = with_valid_checksum(&changed);
             if let Ok((meta, store)) = read_all(changed.as_bytes()) {
                 accepted += usize::from(changed != text);
-                assert_eq!(encode(&store, meta.last, meta.sum), (meta, changed));
+                assert_eq!(encode(&store, meta.last, meta.checksum), (meta, changed));
             }
         }
     }

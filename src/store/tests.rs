@@ -6,7 +6,7 @@
 use super::limits::*;
 use super::pages::{KeysPage, LogPage};
 use super::*;
-use crate::types::{ClusterId, Disk, DiskId, MAX_TEXT_BYTES, MAX_VALUES, Names, NodeId};
+use crate::types::{ClusterId, Disk, DiskId, DiskRegistration, MAX_TEXT_BYTES, MAX_VALUES, NodeId};
 
 /// A store with helpers that apply commands at consecutive indexes.
 #[derive(Default)]
@@ -24,8 +24,8 @@ impl Fixture {
 
     fn set_cluster_id(&mut self) {
         // A `Names` entry registers the cluster id and the nodes' disk ids.
-        let names = Names { cluster: Some(ClusterId(1)), disks: BTreeMap::new() };
-        assert_eq!(self.apply(Command::Names(names.into())), Applied::Noop);
+        let names = DiskRegistration { cluster: Some(ClusterId(1)), disks: BTreeMap::new() };
+        assert_eq!(self.apply(Command::RegisterDisks(names.into())), Applied::Noop);
     }
 
     fn next_id(&self) -> EntryId {
@@ -53,8 +53,8 @@ impl Fixture {
         let values = values.iter().map(|value| (*value).into()).collect();
         self.apply(Command::Write {
             session,
-            // `plain: true` is only for entries in the first release's format.
-            write: Arc::new(KeyWrite { kind, key: key.into(), values, plain: false }),
+            // `legacy_quoting: true` is only for entries in the first release's format.
+            write: Arc::new(KeyWrite { kind, key: key.into(), values, legacy_quoting: false }),
         })
     }
 
@@ -347,7 +347,7 @@ fn latest_readmitted_disk_of_each_node_is_kept() {
         let (node, disk) = (NodeId(node), DiskId(disk));
         assert_eq!(fixture.apply(Command::Readmit { node, disk }), Applied::Readmitted(EntryId::new(index, 1)));
     }
-    let disk = |disk, index| Disk { id: DiskId(disk), since: EntryId::new(index, 1) };
+    let disk = |disk, index| Disk { id: DiskId(disk), readmitted_by: EntryId::new(index, 1) };
     let expected = BTreeMap::from([(NodeId(1), disk(8, 2)), (NodeId(3), disk(9, 3))]);
     assert_eq!(fixture.store.identity().disks, expected);
 }

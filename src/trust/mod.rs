@@ -6,7 +6,7 @@
 //!
 //! **Registration.** Each data directory (a *disk*) has a random id. A node presents this id in its *hello*, the
 //! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1): the
-//! leader appends an entry that *registers* them (`Command::Names`). The first such entry also gives the cluster an id.
+//! leader appends an entry that *registers* them (`Command::RegisterDisks`). The first such entry also gives the cluster an id.
 //! From then on, a node is trusted only with the disk last registered for it. Messages from an untrusted node change
 //! no persistent state, and are normally answered with a *refusal* that names the registered disk.
 //!
@@ -175,7 +175,7 @@ impl Trust {
 
         // Two nodes have two connections, one in each direction, so a hello from before the peer learned of its
         // readmission may arrive after a newer one. Keep the newer one.
-        if known.is_none_or(|known| known.disk.since <= hello.disk.since) {
+        if known.is_none_or(|known| known.disk.readmitted_by <= hello.disk.readmitted_by) {
             self.trusted_hellos.insert(node, *hello);
         }
         self.untrusted_hellos.remove(&node);
@@ -224,11 +224,12 @@ impl Trust {
             return Some(reason);
         }
 
-        let Some(registered) = self.identity.disks.get(&node) else { return Some(Distrust::NotNamed) };
+        let Some(registered) = self.identity.disks.get(&node) else { return Some(Distrust::Unregistered) };
 
         // A node does not vote until its Readmit is committed, and it has learned that.
         let is_pending = self.registry(log).pending_readmit_of(node).is_some();
-        let is_unaware = self.trusted_hellos.get(&node).is_some_and(|hello| hello.disk.since < registered.since);
+        let is_unaware =
+            self.trusted_hellos.get(&node).is_some_and(|hello| hello.disk.readmitted_by < registered.readmitted_by);
         if is_pending || is_unaware { Some(Distrust::BeingReadmitted) } else { None }
     }
 
@@ -260,13 +261,13 @@ mod tests {
     use super::*;
     use crate::event::advice::TWO_CLUSTERS_HELP;
     use crate::raft::rules::Paper;
-    use crate::types::{ClusterId, Command, Disk, Entry, EntryId, Names};
+    use crate::types::{ClusterId, Command, Disk, DiskRegistration, Entry, EntryId};
 
     const CLUSTER: Option<ClusterId> = Some(ClusterId(1));
 
     /// Returns the hello of a node whose disk id equals its node id.
-    fn hello(node: u64, cluster: Option<ClusterId>, since: EntryId) -> Hello {
-        Hello { node: NodeId(node), size: 2, cluster, disk: Disk { id: DiskId(node), since } }
+    fn hello(node: u64, cluster: Option<ClusterId>, readmitted_by: EntryId) -> Hello {
+        Hello { node: NodeId(node), size: 2, cluster, disk: Disk { id: DiskId(node), readmitted_by } }
     }
 
     /// Returns the identity with node_1's and node_2's disks, and the entries that readmitted them.
@@ -282,7 +283,7 @@ mod tests {
     /// Returns the command that creates the cluster with these nodes' disks.
     fn first_registration(nodes: &[u64]) -> Option<Command> {
         let disks = nodes.iter().map(|node| (NodeId(*node), DiskId(*node))).collect();
-        Some(Command::Names(Names { cluster: CLUSTER, disks }.into()))
+        Some(Command::RegisterDisks(DiskRegistration { cluster: CLUSTER, disks }.into()))
     }
 
     #[test]
@@ -312,8 +313,8 @@ mod tests {
     }
 
     /// Returns a hello of node_2 with a disk that is not the registered one.
-    fn other_disk(cluster: Option<ClusterId>, since: EntryId) -> Hello {
-        Hello { disk: Disk { id: DiskId(22), since }, ..hello(2, cluster, since) }
+    fn other_disk(cluster: Option<ClusterId>, readmitted_by: EntryId) -> Hello {
+        Hello { disk: Disk { id: DiskId(22), readmitted_by }, ..hello(2, cluster, readmitted_by) }
     }
 
     #[test]

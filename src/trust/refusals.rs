@@ -68,7 +68,7 @@ impl Trust {
     pub(crate) fn clear_distrust_if_changed(&mut self, hello: &Hello) {
         let has_changed = self.trusted_hellos.get(&hello.node).is_none_or(|known| {
             let has_joined_cluster = hello.cluster.is_some() && hello.cluster != known.cluster;
-            has_joined_cluster || hello.disk.id != known.disk.id || hello.disk.since > known.disk.since
+            has_joined_cluster || hello.disk.id != known.disk.id || hello.disk.readmitted_by > known.disk.readmitted_by
         });
         if has_changed {
             self.clear_distrust(hello.node);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{DiskEntries, Readmission, Trust};
 use crate::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP};
-use crate::types::{ClusterId, Command, Disk, DiskId, Distrust, Identity, Index, Names, NodeId, Term};
+use crate::types::{ClusterId, Command, Disk, DiskId, DiskRegistration, Distrust, Identity, Index, NodeId, Term};
 
 // What a leader appends.
 impl Trust {
@@ -31,7 +31,7 @@ impl Trust {
         if disks.is_empty() {
             return None;
         }
-        Some(Command::Names(Names { cluster: None, disks }.into()))
+        Some(Command::RegisterDisks(DiskRegistration { cluster: None, disks }.into()))
     }
 
     /// Returns the command that registers `disks` and creates the cluster. This node's disk id becomes the cluster id.
@@ -45,7 +45,7 @@ impl Trust {
         }
 
         let DiskId(number) = self.local.disk.id;
-        Command::Names(Names { cluster: Some(ClusterId(number)), disks }.into())
+        Command::RegisterDisks(DiskRegistration { cluster: Some(ClusterId(number)), disks }.into())
     }
 
     /// Decides an operator's request to readmit `node` with its new disk. `is_leader` refers to this node.
@@ -118,7 +118,7 @@ impl Trust {
 
         let mut readmitted = Vec::new();
         for (node, disk) in &self.identity.disks {
-            if disk.since > previous.last_readmission(*node) {
+            if disk.readmitted_by > previous.last_readmission(*node) {
                 readmitted.push((*node, *disk));
             }
         }

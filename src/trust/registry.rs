@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::rules::TrustRules;
-use crate::types::{ClusterId, Command, DiskId, Distrust, Entry, EntryId, Hello, Identity, Index, Names, NodeId, Term};
+use crate::types::{
+    ClusterId, Command, DiskId, DiskRegistration, Distrust, Entry, EntryId, Hello, Identity, Index, NodeId, Term,
+};
 
 /// The log entries that register disks or readmit a node, whether committed or not, but without the compacted ones.
 pub type DiskEntries = BTreeMap<Index, Entry>;
@@ -29,7 +31,7 @@ impl Registry<'_> {
 
         // The last Readmit of the sender that is committed, according to the sender. This node may not know of that
         // commit yet. A sender without a cluster id has committed no registration, so its claim is ignored.
-        let claimed_readmit = if hello.cluster.is_some() { hello.disk.since } else { EntryId::ZERO };
+        let claimed_readmit = if hello.cluster.is_some() { hello.disk.readmitted_by } else { EntryId::ZERO };
 
         // While a Readmit for the sender is pending, the sender is ignored, unless it shows what became of that entry.
         if let Some(pending_readmit) = self.pending_readmit_of(hello.node) {
@@ -75,9 +77,9 @@ impl Registry<'_> {
     }
 
     /// Returns the contents of the `Names` entries, which register disks, oldest first.
-    fn names_entries(&self) -> impl Iterator<Item = &Names> {
+    fn names_entries(&self) -> impl Iterator<Item = &DiskRegistration> {
         self.log.values().filter_map(|entry| match &entry.command {
-            Command::Names(names) => Some(names.as_ref()),
+            Command::RegisterDisks(names) => Some(names.as_ref()),
             _ => None,
         })
     }

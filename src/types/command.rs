@@ -44,7 +44,7 @@ pub enum Command {
     ///
     /// It is otherwise a no-op. A leader appends it in place of `Noop`, or later in its term when an unregistered node
     /// connects.
-    Names(Arc<Names>),
+    RegisterDisks(Arc<DiskRegistration>),
     /// Appends a string to the string log, the list at [`LOG_KEY`].
     ///
     /// A [`Session`] is a client id and a sequence number. With one, a node's state machine skips a retry of the
@@ -64,7 +64,7 @@ pub struct KeyWrite {
     pub values: Vec<Arc<str>>,
     /// True if the strings use *plain* quoting: that of the first release, which escaped fewer characters. An old entry
     /// must keep its quoting when it is encoded again, because the log's checksum covers the quoted strings.
-    pub plain: bool,
+    pub legacy_quoting: bool,
 }
 
 // Defines `enum WriteKind { Put, Append }`. Its `name()` and `Display` give the string next to each variant.
@@ -77,9 +77,9 @@ str_enum! {
     Append "append-to",
 }
 
-/// The payload of [`Command::Names`]: the disk ids of the nodes that no earlier entry has registered.
+/// The payload of [`Command::RegisterDisks`]: the disk ids of the nodes that no earlier entry has registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Names {
+pub struct DiskRegistration {
     /// The cluster id. Only the first `Names` of a log has one.
     pub cluster: Option<ClusterId>,
     pub disks: BTreeMap<NodeId, DiskId>,
@@ -88,7 +88,7 @@ pub struct Names {
 impl KeyWrite {
     /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
-        if self.plain {
+        if self.legacy_quoting {
             self.push_strings_with(out, push_quoted_plainly);
         } else {
             self.push_strings_with(out, push_quoted);
@@ -111,7 +111,7 @@ impl KeyWrite {
     }
 
     /// Returns the approximate size of the key and the values in memory, including the overhead of each string.
-    pub fn weight(&self) -> usize {
+    pub fn memory_size(&self) -> usize {
         let string_count = 1 + self.values.len();
         string_count * VALUE_BYTES + self.bytes()
     }
@@ -119,11 +119,11 @@ impl KeyWrite {
 
 impl Command {
     /// Returns the approximate size in memory of an entry with this command, in bytes. Only strings count as payload.
-    pub fn weight(&self) -> usize {
+    pub fn memory_size(&self) -> usize {
         let payload_bytes = match self {
-            Command::Noop | Command::Names(_) | Command::Readmit { .. } => 0,
+            Command::Noop | Command::RegisterDisks(_) | Command::Readmit { .. } => 0,
             Command::Append { text, .. } => VALUE_BYTES + text.len(),
-            Command::Write { write, .. } => write.weight(),
+            Command::Write { write, .. } => write.memory_size(),
         };
         size_of::<Entry>() + payload_bytes
     }
@@ -133,7 +133,7 @@ impl Command {
         let payload_bytes = match self {
             Command::Noop | Command::Readmit { .. } => 0,
             // One field for the cluster, and one for each disk.
-            Command::Names(names) => ID_FIELD_BYTES * (1 + names.disks.len()),
+            Command::RegisterDisks(registration) => ID_FIELD_BYTES * (1 + registration.disks.len()),
             Command::Append { text, .. } => quoted_len(text),
             Command::Write { write, .. } => {
                 let values_len: usize = write.values.iter().map(|value| " ".len() + quoted_len(value)).sum();
@@ -147,7 +147,7 @@ impl Command {
     /// `put "a" "cat" "dog"`, `readmit node_3 disk=9f3a01c2d4e5f607`.
     pub fn display_text(&self) -> String {
         match self {
-            Command::Noop | Command::Names(_) => "no-op".to_owned(),
+            Command::Noop | Command::RegisterDisks(_) => "no-op".to_owned(),
             Command::Append { text, .. } => quote(text),
             Command::Write { write, .. } => {
                 let mut text = format!("{} ", write.kind);

@@ -20,7 +20,7 @@ impl_word! {
     NodeId:
         "a name from node_1 to node_9",
         |out, node| out.push_str(&node.to_string()),
-        node_id;
+        parse_node_id;
 
     Option<NodeId>:
         "a node like node_1, or none",
@@ -50,13 +50,13 @@ impl_word! {
     ClientId:
         "a session like 17-9f3a01c2d4e5f607, exactly as a node has sent it",
         |out, client| push_client(out, *client),
-        client_id;
+        parse_client_id;
 
     // A checksum.
     u32:
         "8 hexadecimal digits in lower case",
         |out, sum| push_hex(out, u64::from(*sum), 8),
-        checksum;
+        parse_checksum;
 }
 
 // The description of `NodeId` above names node_9. The compiler evaluates this unnamed constant, so the build fails if
@@ -96,12 +96,12 @@ pub(crate) fn read_real_id(tokens: &mut Tokens) -> Result<EntryId, TextError> {
 
 /// Parses a client's session id, such as `17-9f3a01c2d4e5f607`: a log index from before the session began (`born`), and
 /// a random number (`nonce`).
-pub fn client_id(text: &str) -> Option<ClientId> {
+pub fn parse_client_id(text: &str) -> Option<ClientId> {
     let (born, nonce) = text.split_once('-')?;
     Some(ClientId { born: number(born)?, nonce: hex(nonce, 16)? })
 }
 
-/// Appends a session id in the format of [`client_id`].
+/// Appends a session id in the format of [`parse_client_id`].
 pub(crate) fn push_client(out: &mut String, client: ClientId) {
     push_number(out, client.born);
     out.push('-');
@@ -109,15 +109,15 @@ pub(crate) fn push_client(out: &mut String, client: ClientId) {
 }
 
 /// Parses a node id from `node_1` to `node_9`.
-pub fn node_id(text: &str) -> Option<NodeId> {
+pub fn parse_node_id(text: &str) -> Option<NodeId> {
     if !text.starts_with("node_") {
         return None;
     }
-    named_node(text)
+    parse_node_name_or_number(text)
 }
 
-/// Like [`node_id`], but also accepts the bare number that a user may type: `node_1` or `1`.
-pub fn named_node(text: &str) -> Option<NodeId> {
+/// Like [`parse_node_id`], but also accepts the bare number that a user may type: `node_1` or `1`.
+pub fn parse_node_name_or_number(text: &str) -> Option<NodeId> {
     let digits = text.strip_prefix("node_").unwrap_or(text);
     let id = number(digits)?;
     if (1..=MAX_CLUSTER_SIZE).contains(&id) { Some(NodeId(id)) } else { None }
@@ -140,7 +140,7 @@ fn parse_optional<T: Word>(text: &str) -> Option<Option<T>> {
 }
 
 /// Parses a checksum of 8 hexadecimal digits.
-pub fn checksum(digits: &str) -> Option<u32> {
+pub fn parse_checksum(digits: &str) -> Option<u32> {
     let sum = hex(digits, 8)?;
     u32::try_from(sum).ok()
 }

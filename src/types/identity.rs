@@ -1,6 +1,6 @@
 //! The cluster id and the disk id of each node, which together detect a node with lost or foreign data.
 //!
-//! A *disk* is a data directory, identified by a random id. A log entry ([`Command::Names`]) *registers* each node's
+//! A *disk* is a data directory, identified by a random id. A log entry ([`Command::RegisterDisks`]) *registers* each node's
 //! disk, so the ids are replicated like a cluster configuration (thesis §4.1). A node that returns with a different
 //! disk is not trusted until another entry *readmits* it. Nodes announce their disks in a handshake, the [`Hello`].
 
@@ -16,12 +16,12 @@ pub struct Disk {
     pub id: DiskId,
     /// The entry that readmitted the node with this disk, or [`EntryId::ZERO`] if the node was never readmitted. The
     /// node has forgotten its earlier votes, so its vote counts only in terms after the term of this entry.
-    pub since: EntryId,
+    pub readmitted_by: EntryId,
 }
 
 impl Disk {
     pub(crate) fn was_readmitted(&self) -> bool {
-        self.since > EntryId::ZERO
+        self.readmitted_by > EntryId::ZERO
     }
 }
 
@@ -37,16 +37,16 @@ impl Identity {
     /// Applies a committed entry. Most entries have no effect, and applying one twice is harmless.
     pub fn apply(&mut self, entry: &Entry) {
         match &entry.command {
-            Command::Names(registration) => {
+            Command::RegisterDisks(registration) => {
                 self.set_cluster_if_unknown(registration.cluster);
                 // A node that already has a disk keeps it. Only a readmission replaces one.
                 for (node, id) in &registration.disks {
-                    self.disks.entry(*node).or_insert(Disk { id: *id, since: EntryId::ZERO });
+                    self.disks.entry(*node).or_insert(Disk { id: *id, readmitted_by: EntryId::ZERO });
                 }
             }
             Command::Readmit { node, disk } => {
                 if entry.id > self.last_readmission(*node) {
-                    self.disks.insert(*node, Disk { id: *disk, since: entry.id });
+                    self.disks.insert(*node, Disk { id: *disk, readmitted_by: entry.id });
                 }
             }
             Command::Noop | Command::Append { .. } | Command::Write { .. } => {}
@@ -61,7 +61,7 @@ impl Identity {
 
         for (node, disk) in &other.disks {
             let is_newer = match merged.disks.get(node) {
-                Some(known) => disk.since > known.since,
+                Some(known) => disk.readmitted_by > known.readmitted_by,
                 None => true,
             };
             if is_newer {
@@ -80,7 +80,7 @@ impl Identity {
 
     /// Returns the entry that last readmitted the node, or [`EntryId::ZERO`], which is lower than any entry's id.
     pub fn last_readmission(&self, node: NodeId) -> EntryId {
-        self.disks.get(&node).map_or(EntryId::ZERO, |disk| disk.since)
+        self.disks.get(&node).map_or(EntryId::ZERO, |disk| disk.readmitted_by)
     }
 
     /// Version 1 of the on-disk format had no cluster id and no registration entries. Each node just stored the disks
@@ -92,13 +92,13 @@ impl Identity {
     }
 }
 
-// Expands to `pub enum Distrust { NotNamed, OtherDisk, … }`. Its `name()` and `Display` give the strings.
+// Expands to `pub enum Distrust { Unregistered, OtherDisk, … }`. Its `name()` and `Display` give the strings.
 str_enum! {
     /// The reason why the answer to a `status` request lists a node as not trusted.
     Distrust:
     /// No committed entry has registered the node's disk yet. Its messages are accepted, but `status` lists the node
     /// because the loss of this disk would go undetected.
-    NotNamed "not-named",
+    Unregistered "not-named",
     /// The node's disk differs from the registered one.
     OtherDisk "other-disk",
     /// The node's data directory belongs to another cluster.

@@ -39,15 +39,15 @@ pub enum Body {
     /// Extension (thesis §9.6): asks whether the receiver would vote for the sender in the next term. The fields are
     /// those of [`Body::RequestVote`]. A pre-vote increments no term and records no vote. It carries the sender's
     /// current term, which a receiver with an older term adopts, as with any message.
-    PreVote { last: EntryId, voter: Option<DiskId> },
+    PreVote { last: EntryId, voter_disk: Option<DiskId> },
     /// Extension (thesis §9.6): the reply to [`Body::PreVote`]. `granted` corresponds to `voteGranted`.
     PreVoteReply { granted: bool },
     /// RequestVote arguments (Figure 2, §5.2).
     ///
     /// - `last`: `lastLogIndex` and `lastLogTerm`.
-    /// - `voter` (extension): if the sender knows that the receiver was readmitted, the receiver's new disk id. A
+    /// - `voter_disk` (extension): if the sender knows that the receiver was readmitted, the receiver's new disk id. A
     ///   matching id allows the receiver to vote again, even if it does not have the readmit entry yet.
-    RequestVote { last: EntryId, voter: Option<DiskId> },
+    RequestVote { last: EntryId, voter_disk: Option<DiskId> },
     /// RequestVote results (Figure 2). `granted` is `voteGranted`.
     RequestVoteReply { granted: bool },
     /// AppendEntries arguments (Figure 2, §5.3).
@@ -60,7 +60,14 @@ pub enum Body {
     /// - `round` (extension, thesis §6.4): a counter that the reply echoes. Before it serves a read, the leader needs
     ///   replies to messages that it sent after the read arrived, and it recognizes them by their round.
     /// - `sum` (extension): the checksum of the leader's log up to and including `prev`. A peer may omit it.
-    AppendEntries { prev: EntryId, commit: Index, heartbeat: bool, round: u64, entries: Vec<Entry>, sum: Option<u32> },
+    AppendEntries {
+        prev: EntryId,
+        commit: Index,
+        heartbeat: bool,
+        round: u64,
+        entries: Vec<Entry>,
+        checksum: Option<u32>,
+    },
     /// AppendEntries results with `success` = true (Figure 2).
     ///
     /// - `index` (extension): the follower's log matches the leader's up to and including this index, and is synced to
@@ -83,8 +90,8 @@ pub enum Body {
     /// fields are extensions.
     ///
     /// - `last`, `crc`: the snapshot's last entry and CRC-32, which identify it.
-    /// - `through`: how many bytes of the snapshot the follower has stored so far.
-    SnapshotTaken { last: EntryId, crc: u32, through: u64 },
+    /// - `stored_bytes`: how many bytes of the snapshot the follower has stored so far.
+    InstallSnapshotReply { last: EntryId, crc: u32, stored_bytes: u64 },
     /// Extension: a keep-alive from a follower that is still receiving a long message from its leader.
     Receiving,
     /// The reply to an AppendEntries or InstallSnapshot whose `term` < `currentTerm` (step 1 in Figure 2 and
@@ -110,7 +117,7 @@ pub enum Conflict {
     ///
     /// - At or before `prev`: the follower's log is too short, and this is its first missing index.
     /// - After `prev` (extension): the follower has compacted `prev`, and this is the first index after its snapshot.
-    Lacks(Index),
+    ResumeAt(Index),
 }
 
 impl Conflict {
@@ -118,7 +125,7 @@ impl Conflict {
     pub fn index(self) -> Index {
         match self {
             Conflict::Term(first) => first.index,
-            Conflict::Lacks(index) => index,
+            Conflict::ResumeAt(index) => index,
         }
     }
 }
@@ -148,7 +155,7 @@ impl Body {
             AppendEntries { .. } | InstallSnapshot { .. } => Kind::FromLeader,
             PreVote { last, .. } | RequestVote { last, .. } => Kind::FromCandidate { last },
             PreVoteReply { .. } | RequestVoteReply { .. } | Matched { .. } | Rejected { .. } => Kind::Answer,
-            SnapshotTaken { .. } | Receiving | TermIsOver => Kind::Answer,
+            InstallSnapshotReply { .. } | Receiving | TermIsOver => Kind::Answer,
             Refused { .. } => Kind::Notice,
         }
     }
@@ -167,9 +174,9 @@ impl Message {
     }
 
     /// Returns the approximate size of the message in memory, in bytes.
-    pub fn weight(&self) -> usize {
+    pub fn memory_size(&self) -> usize {
         let payload_bytes = match &self.body {
-            Body::AppendEntries { entries, .. } => entries.iter().map(|entry| entry.command.weight()).sum(),
+            Body::AppendEntries { entries, .. } => entries.iter().map(|entry| entry.command.memory_size()).sum(),
             Body::InstallSnapshot { data, .. } => data.len(),
             _ => 0,
         };
@@ -177,10 +184,10 @@ impl Message {
     }
 
     /// Returns a copy without the log checksum (`sum`) of an AppendEntries.
-    pub fn without_sum(&self) -> Message {
+    pub fn without_checksum(&self) -> Message {
         let mut message = self.clone();
-        if let Body::AppendEntries { sum, .. } = &mut message.body {
-            *sum = None;
+        if let Body::AppendEntries { checksum, .. } = &mut message.body {
+            *checksum = None;
         }
         message
     }

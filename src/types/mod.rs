@@ -8,9 +8,11 @@
 //! - `message.rs`: the RPCs.
 //! - `record.rs`: the persistent state, and the records that store it on disk.
 //! - `identity.rs`: the ids of the nodes' data directories (*disks*), which reveal a node that has lost its data.
-//! - `sum.rs`: the running checksum of a log.
+//! - `checksum.rs`: the running checksum of a log.
 //! - `field.rs`: ids and checksums as text.
 
+#[doc(hidden)]
+pub mod checksum;
 mod command;
 #[doc(hidden)]
 pub mod field;
@@ -19,12 +21,11 @@ mod ids;
 pub mod message;
 mod record;
 mod role;
-#[doc(hidden)]
-pub mod sum;
 
 pub use crate::text::MAX_NUMBER;
 pub use command::{
-    Command, Entry, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, Names, VALUE_BYTES, WriteKind,
+    Command, DiskRegistration, Entry, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, VALUE_BYTES,
+    WriteKind,
 };
 pub use identity::{Disk, Distrust, Hello, Identity};
 pub use ids::{ClientId, ClusterId, DiskId, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Session, Term, Token, majority};

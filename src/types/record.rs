@@ -18,12 +18,12 @@ pub enum Record {
     Truncate { from: Index },
     /// Replaces the *identity*: the cluster id, and the id of each node's data directory.
     Identity(Identity),
-    /// The first record of a new WAL file. The file continues the Raft log after entry `id`, and `sum` is the checksum
+    /// The first record of a new WAL file. The file continues the Raft log after entry `id`, and `checksum` is the checksum
     /// of all entries up to that one.
     ///
     /// A snapshot that ends at `id` can then replace the older files. So that nothing else is lost with them, the term,
     /// the vote, the identity and the entries after `id` are written again, in the same write as this record.
-    Base { id: EntryId, sum: u32 },
+    Base { id: EntryId, checksum: u32 },
 }
 
 /// The metadata of a snapshot. A snapshot is stored as text, which is identical on all nodes for a given `last`.
@@ -32,7 +32,7 @@ pub struct SnapshotMeta {
     /// The last entry in the snapshot: `lastIncludedIndex` and `lastIncludedTerm` in Figure 13.
     pub last: EntryId,
     /// The running checksum of the log entries up to and including `last`. It shows whether two logs match.
-    pub sum: u32,
+    pub checksum: u32,
     /// The length of the snapshot's text, in bytes.
     pub bytes: u64,
     /// The CRC-32 of the snapshot's text. It shows whether a copy of the snapshot is intact.
@@ -47,7 +47,7 @@ pub struct Persistent {
     /// The last entry in the snapshot, or [`EntryId::ZERO`] if there is no snapshot.
     pub base: EntryId,
     /// The running checksum of the log up to and including `base`.
-    pub base_sum: u32,
+    pub base_checksum: u32,
     /// The entries after `base`.
     pub entries: Vec<Entry>,
     /// The cluster id, and the id of each node's data directory ("disk"), as recorded by the committed entries. A node
@@ -73,14 +73,14 @@ impl Persistent {
         id == self.base || self.entry(id.index).is_some_and(|entry| entry.id == id)
     }
 
-    /// Discards the entries up to and including `id`, which a snapshot now covers. `sum` is the checksum up to `id`.
-    pub fn compact(&mut self, id: EntryId, sum: u32) {
+    /// Discards the entries up to and including `id`, which a snapshot now covers. `checksum` is the checksum up to `id`.
+    pub fn compact(&mut self, id: EntryId, checksum: u32) {
         assert!(self.has(id), "a snapshot must end inside the log ({}..{}), but ends at {id}", self.base, self.last());
 
         let covered_count = self.count_through(id.index);
         self.entries.drain(..covered_count);
         self.base = id;
-        self.base_sum = sum;
+        self.base_checksum = checksum;
     }
 
     /// Returns how many of `entries` have an index up to and including `index`, which must be in the log or at `base`.
@@ -95,7 +95,7 @@ impl Persistent {
             Record::Entry(entry) => self.apply_entry(entry),
             Record::Truncate { from } => self.apply_truncate(from),
             Record::Identity(identity) => self.apply_identity(identity),
-            Record::Base { id, sum } => self.apply_base(id, sum),
+            Record::Base { id, checksum } => self.apply_base(id, checksum),
         }
     }
 
@@ -153,7 +153,7 @@ impl Persistent {
         Ok(())
     }
 
-    fn apply_base(&mut self, id: EntryId, sum: u32) -> Result<(), String> {
+    fn apply_base(&mut self, id: EntryId, checksum: u32) -> Result<(), String> {
         if self.has(id) {
             // Example: the log has entries 1 to 9, and `id` is at index 6. Drop 7 to 9, because the next records repeat
             // them. Keep 1 to 6, because the node may have crashed before it finished writing their snapshot.
@@ -171,7 +171,7 @@ impl Persistent {
         // deleted, or the snapshot came from a leader.
         self.entries.clear();
         self.base = id;
-        self.base_sum = sum;
+        self.base_checksum = checksum;
         Ok(())
     }
 }
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn inconsistent_records_are_rejected() {
         let entry = |index, term| Record::Entry(Entry { id: EntryId::new(index, term), command: Command::Noop });
-        let base = |index, term| Record::Base { id: EntryId::new(index, term), sum: 7 };
+        let base = |index, term| Record::Base { id: EntryId::new(index, term), checksum: 7 };
         let vote = |term, node| Record::Vote { term, voted_for: Some(NodeId(node)) };
         let mut state = Persistent { current_term: 2, ..Persistent::default() };
         assert_eq!(state.apply(base(5, 2)), Ok(()));

@@ -153,9 +153,16 @@ fn the_largest_messages_fit_a_line() {
     let entries = (1..=MAX_APPEND_ENTRIES as u64).map(entry).collect();
     let data = "\"\\".repeat(CHUNK_BYTES / 2);
     let (bytes, offset) = (MAX_NUMBER, MAX_NUMBER - data.len() as u64);
-    let meta = SnapshotMeta { last: EntryId::new(MAX_NUMBER, MAX_NUMBER), sum: u32::MAX, bytes, crc: u32::MAX };
+    let meta = SnapshotMeta { last: EntryId::new(MAX_NUMBER, MAX_NUMBER), checksum: u32::MAX, bytes, crc: u32::MAX };
     for body in [
-        Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat: true, round: 0, entries, sum: Some(u32::MAX) },
+        Body::AppendEntries {
+            prev: EntryId::ZERO,
+            commit: 0,
+            heartbeat: true,
+            round: 0,
+            entries,
+            checksum: Some(u32::MAX),
+        },
         Body::InstallSnapshot { meta, offset, data: data.into() },
     ] {
         let message = Message { term: MAX_NUMBER, body };

@@ -7,7 +7,7 @@ use std::str::Split;
 use std::time::Duration;
 
 use crate::text::{Field, FieldCodec, Fields, TextError, Tokens, Word, number};
-use crate::types::field::node_id;
+use crate::types::field::parse_node_id;
 use crate::types::{ClusterId, Distrust, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Role, Term};
 
 /// Generates `NodeStatus` and its wire format from a list of fields. Each has a label on the wire, a name in the
@@ -193,7 +193,7 @@ fn parse_list<T>(word: &str, parse_item: impl Fn(NodeId, &mut Split<char>) -> Op
     let mut items = Vec::new();
     for text in word.split(',') {
         let mut parts = text.split(':');
-        let node = node_id(parts.next()?)?;
+        let node = parse_node_id(parts.next()?)?;
         let item = parse_item(node, &mut parts)?;
         items.push(item);
     }

@@ -113,7 +113,7 @@ fn node(real: &RealNode, expected_role: Role) -> Node {
 
 fn registration(real: &RealNode, peer: NodeId) -> Option<Registration> {
     let disk = real.disk.stored.identity.disks.get(&real_id(peer))?;
-    Some(Registration { disk: disk_id(disk.id), since: entry_id(disk.since) })
+    Some(Registration { disk: disk_id(disk.id), since: entry_id(disk.readmitted_by) })
 }
 
 fn reply(envelope: &Envelope) -> Message {
@@ -133,7 +133,7 @@ fn reply(envelope: &Envelope) -> Message {
 fn entry(entry: &real::Entry) -> Entry {
     let command = match entry.command {
         // The entry that registers the first disks is the first leader's no-op.
-        real::Command::Names(_) | real::Command::Noop => Command::Noop,
+        real::Command::RegisterDisks(_) | real::Command::Noop => Command::Noop,
         real::Command::Append { .. } | real::Command::Write { .. } => Command::Write,
         real::Command::Readmit { node, disk } => Command::Readmit { node: node_id(node), disk: disk_id(disk) },
     };
@@ -141,7 +141,7 @@ fn entry(entry: &real::Entry) -> Entry {
 }
 
 fn hello(hello: real::Hello) -> Hello {
-    Hello { node: node_id(hello.node), disk: disk_id(hello.disk.id), since: entry_id(hello.disk.since) }
+    Hello { node: node_id(hello.node), disk: disk_id(hello.disk.id), since: entry_id(hello.disk.readmitted_by) }
 }
 
 fn entry_id(id: real::EntryId) -> EntryId {

@@ -117,8 +117,8 @@ impl RealNode {
     fn append_entries(&self, to: NodeId, last: Index, commit: Index) -> Envelope {
         let log = self.raft.log();
         let entries = log.range(1, last).cloned().collect();
-        let sum = Some(log.checksum(0));
-        let body = Body::AppendEntries { prev: EntryId::ZERO, commit, heartbeat: false, round: 0, entries, sum };
+        let checksum = Some(log.checksum(0));
+        let body = Body::AppendEntries { prev: EntryId::ZERO, commit, heartbeat: false, round: 0, entries, checksum };
 
         let message = Message { term: self.raft.current_term(), body };
         Envelope { from: self.raft.hello(), to, message, request_disk: None }
@@ -129,7 +129,7 @@ impl RealNode {
         let size = self.raft.hello().size;
         let mut inputs: Vec<Input> = (1..=size).map(|peer| Input::HungUp { peer: NodeId(peer) }).collect();
 
-        let hello = Hello { node, size, cluster: None, disk: Disk { id: disk, since: EntryId::ZERO } };
+        let hello = Hello { node, size, cluster: None, disk: Disk { id: disk, readmitted_by: EntryId::ZERO } };
         inputs.push(Input::Hello { hello });
         inputs.push(Input::Readmit { token: 0, node });
         self.step(inputs);

@@ -89,8 +89,8 @@ fn hash_node(node: &Node, permutation: &Permutation) -> u128 {
 
 /// A crashed node has only its persistent state.
 fn add_crashed_node(hasher: &mut StateHasher, persistent: &Persistent, permutation: &Permutation) {
-    // `base` and `base_sum` describe the snapshot, and the search takes no snapshots.
-    let Persistent { current_term, voted_for, entries, identity, base: _, base_sum: _ } = persistent;
+    // `base` and `base_checksum` describe the snapshot, and the search takes no snapshots.
+    let Persistent { current_term, voted_for, entries, identity, base: _, base_checksum: _ } = persistent;
 
     // `Raft::hash_state` uses the tags 1 to 3 for the roles of a running node.
     let vote = permutation.encode_optional_node(*voted_for);
@@ -121,12 +121,12 @@ fn hash_message(
 /// Each type of message has its own tag. `message_hashes` adds `has_new_round` in place of the `round` fields.
 fn add_body(hasher: &mut StateHasher, body: &Body, permutation: &Permutation, log_output: LogOutput) {
     match body {
-        // `voter` is set only after a node has lost its disk, which never happens in the search.
-        Body::RequestVote { last, voter: _ } => hasher.add(tagged(1, encode_entry_id(*last))),
+        // `voter_disk` is set only after a node has lost its disk, which never happens in the search.
+        Body::RequestVote { last, voter_disk: _ } => hasher.add(tagged(1, encode_entry_id(*last))),
         Body::RequestVoteReply { granted } => hasher.add(tagged(2, u64::from(*granted))),
 
-        // `sum` is a checksum of the leader's log up to `prev`.
-        Body::AppendEntries { prev, commit, heartbeat, entries, round: _, sum: _ } => {
+        // `checksum` is a checksum of the leader's log up to `prev`.
+        Body::AppendEntries { prev, commit, heartbeat, entries, round: _, checksum: _ } => {
             hasher.add(tagged(3, encode_entry_id(*prev)));
             // The `heartbeat` flag affects only what the receiver prints.
             let heartbeat_bit = u64::from(*heartbeat && log_output == LogOutput::Matters);
@@ -141,7 +141,7 @@ fn add_body(hasher: &mut StateHasher, body: &Body, permutation: &Permutation, lo
         Body::Rejected { prev, conflict, round: _ } => {
             let conflict_term = match conflict {
                 Conflict::Term(first_of_term) => first_of_term.term,
-                Conflict::Lacks(_) => 0,
+                Conflict::ResumeAt(_) => 0,
             };
             hasher.add(tagged(5, encode_entry_id(*prev)));
             hasher.add(conflict.index());

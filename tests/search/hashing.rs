@@ -123,7 +123,7 @@ impl Permutation {
             Command::Noop => 0,
             Command::Append { text, .. } => self.encode_appended_text(text),
             // A leader *registers* the cluster id and the nodes' disk ids with this command.
-            Command::Names(registration) => {
+            Command::RegisterDisks(registration) => {
                 let cluster = self.encode_cluster(registration.cluster);
                 let nodes = self.encode_node_set(registration.disks.keys());
                 REGISTRATION_BIT | (cluster << 8) | nodes

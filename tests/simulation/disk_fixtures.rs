@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::text::random::Random;
-use crate::types::{ClusterId, Command, Disk, DiskId, Entry, EntryId, Identity, Names, NodeId, Record};
+use crate::types::{ClusterId, Command, Disk, DiskId, DiskRegistration, Entry, EntryId, Identity, NodeId, Record};
 
 use super::disk::SimDisk;
 
@@ -33,9 +33,9 @@ impl SimDisk {
     /// that format there was no cluster id, and no entry registered the disks. Each node just stored the disk ids of
     /// its peers.
     pub fn fill_with_format_1_data(new_disks: Vec<SimDisk>) -> Vec<SimDisk> {
-        // `since` is the entry that registered a replacement disk. These disks are the originals.
+        // `readmitted_by` is the entry that registered a replacement disk. These disks are the originals.
         let all_disks: BTreeMap<NodeId, Disk> =
-            new_disks.iter().map(|disk| (disk.node, Disk { id: disk.id, since: EntryId::ZERO })).collect();
+            new_disks.iter().map(|disk| (disk.node, Disk { id: disk.id, readmitted_by: EntryId::ZERO })).collect();
 
         let mut filled_disks = Vec::new();
         for disk in new_disks {
@@ -56,8 +56,8 @@ impl SimDisk {
 fn foreign_log(disk_ids: &BTreeMap<NodeId, DiskId>, rng: &mut Random) -> Vec<Record> {
     // Any random number will do as the cluster id, so reuse the first disk id.
     let cluster = disk_ids.values().next().map(|first_disk| ClusterId(first_disk.0));
-    let registration = Names { cluster, disks: disk_ids.clone() };
-    let first_entry = Entry { id: FIRST_ENTRY, command: Command::Names(registration.into()) };
+    let registration = DiskRegistration { cluster, disks: disk_ids.clone() };
+    let first_entry = Entry { id: FIRST_ENTRY, command: Command::RegisterDisks(registration.into()) };
 
     // A node that commits this entry also saves the resulting identity, in a record of its own.
     let mut identity = Identity::default();

@@ -4,8 +4,8 @@
 //! Each disk therefore has a random id, and the log *registers* one disk id per node. To register a replacement, an
 //! operator has the cluster commit a Readmit entry.
 //!
-//! A `Disk` is such a registration: the disk id, and in `since` the id of the Readmit entry. For a node that was never
-//! readmitted, `since` is `EntryId::ZERO`. A node's *identity* is its record of the cluster id and of all
+//! A `Disk` is such a registration: the disk id, and in `readmitted_by` the id of the Readmit entry. For a node that was never
+//! readmitted, `readmitted_by` is `EntryId::ZERO`. A node's *identity* is its record of the cluster id and of all
 //! registrations. It follows the committed entries, so a node that lags behind may have old registrations, or none.
 
 use crate::types::{Command, Disk, EntryId, Hello, NodeId};
@@ -24,7 +24,7 @@ impl SimDisk {
         match self.registration_of(self.node) {
             Some(registration) if registration.id == self.id => registration,
             // As far as the node knows, this disk is not registered. So it can name no Readmit entry.
-            _ => Disk { id: self.id, since: EntryId::ZERO },
+            _ => Disk { id: self.id, readmitted_by: EntryId::ZERO },
         }
     }
 
@@ -44,7 +44,7 @@ impl SimDisk {
     }
 
     /// Returns true if this node trusts each of `disks`, and no Readmit entry is about to change that. The liveness
-    /// check expects progress from part of the cluster only if this holds. It ignores `since`, because a readmitted
+    /// check expects progress from part of the cluster only if this holds. It ignores `readmitted_by`, because a readmitted
     /// node may not have applied its readmission yet.
     pub fn trusts_disk_ids(&self, disks: &[SimDisk]) -> bool {
         if self.has_uncommitted_readmit() {
@@ -82,7 +82,7 @@ impl SimDisk {
             // There is nothing to compare the sender's disk with.
             return false;
         };
-        if hello.disk.since > registration.since {
+        if hello.disk.readmitted_by > registration.readmitted_by {
             // The sender names a readmission that this node has not seen yet.
             return false;
         }

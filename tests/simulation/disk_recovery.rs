@@ -177,7 +177,7 @@ impl SimDisk {
         // A log's *base* is the last entry that a snapshot has replaced.
         let starts_at_snapshot = self.newest_snapshot().is_some_and(|snapshot| snapshot.meta.last == actual.base);
         if starts_at_snapshot && expected.has(actual.base) {
-            expected.compact(actual.base, actual.base_sum);
+            expected.compact(actual.base, actual.base_checksum);
         }
         expected == *actual
     }

@@ -237,5 +237,5 @@ fn reply_leaves_before_the_hello_that_its_step_has_changed() {
         }
     }
     assert_eq!(hellos_of_messages, [old_hello]);
-    assert_eq!(io.hello.unwrap().disk.since, EntryId::new(1, 9));
+    assert_eq!(io.hello.unwrap().disk.readmitted_by, EntryId::new(1, 9));
 }

@@ -124,9 +124,9 @@ impl World {
             commit: *commit,
             heartbeat: false,
             // Two extensions of the paper. The leader confirms reads in numbered rounds, and this message is part of
-            // none. `sum` is the checksum of the log up to `prev`.
+            // none. `checksum` is the checksum of the log up to `prev`.
             round: 0,
-            sum: disk.checksum(prev_index),
+            checksum: disk.checksum(prev_index),
         };
         Some(Message { term: message.term, body })
     }
@@ -182,7 +182,7 @@ impl World {
 /// A hello's `since` is the entry that has readmitted the sender. A node with that entry has reached its term, and may
 /// vote only in later ones. So a lower term proves that the message is from before the readmission.
 fn check_not_older_than_hello(message: &Message, hello: &Hello) -> CheckResult {
-    let since = hello.disk.since;
+    let since = hello.disk.readmitted_by;
     let is_vote = message.body == Body::RequestVoteReply { granted: true };
     let lowest_term = if is_vote { since.term + 1 } else { since.term };
     if message.term < lowest_term {

@@ -35,7 +35,7 @@ fn assert_ignored(setup: &[&str], sender: NodeId, make_input: impl FnOnce(Hello)
 fn message_from_a_node_that_is_not_a_peer_is_ignored() {
     // Nodes 0 and 4 do not exist, and node 2 is the receiver itself.
     for sender in [0, 2, 4] {
-        let message = Message { term: 1, body: Body::RequestVote { last: EntryId::ZERO, voter: None } };
+        let message = Message { term: 1, body: Body::RequestVote { last: EntryId::ZERO, voter_disk: None } };
         assert_eq!(
             assert_ignored(&["cluster 3"], NodeId(sender), |from| Input::Message { from, message }),
             [format!(
@@ -71,7 +71,7 @@ fn entries_that_cannot_follow_the_log_are_ignored() {
 
     for id in [skips_index, has_lower_term, has_later_term_than_leader] {
         let entries = vec![Entry { id, command: Command::Noop }];
-        let body = Body::AppendEntries { prev, commit: 2, heartbeat: false, round: 0, entries, sum: None };
+        let body = Body::AppendEntries { prev, commit: 2, heartbeat: false, round: 0, entries, checksum: None };
         let message = Message { term: 2, body };
         let setup = ["cluster 3", "elect 3", "elect 1"];
         assert_eq!(
@@ -84,8 +84,9 @@ fn entries_that_cannot_follow_the_log_are_ignored() {
 #[test]
 fn impossible_snapshot_chunk_is_ignored() {
     let chunk = "01234";
-    let has_later_term_than_leader = SnapshotMeta { last: EntryId { index: 5, term: 2 }, bytes: 10, sum: 0, crc: 0 };
-    let is_shorter_than_chunk = SnapshotMeta { last: EntryId { index: 5, term: 1 }, bytes: 4, sum: 0, crc: 0 };
+    let has_later_term_than_leader =
+        SnapshotMeta { last: EntryId { index: 5, term: 2 }, bytes: 10, checksum: 0, crc: 0 };
+    let is_shorter_than_chunk = SnapshotMeta { last: EntryId { index: 5, term: 1 }, bytes: 4, checksum: 0, crc: 0 };
 
     for meta in [has_later_term_than_leader, is_shorter_than_chunk] {
         let message = Message { term: 1, body: Body::InstallSnapshot { meta, offset: 0, data: chunk.into() } };

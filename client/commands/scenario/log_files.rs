@@ -9,7 +9,7 @@ use std::{env, fs};
 
 use raft_lab::text::TimeOfDay;
 use raft_lab::types::NodeId;
-use raft_lab::types::field::node_id;
+use raft_lab::types::field::parse_node_id;
 
 use crate::stories::scenario::narrator::Narrator;
 use crate::stories::scenario::runnable_story::RunnableStory;
@@ -26,7 +26,7 @@ fn is_log_output(text: &str) -> bool {
     let mut words = text.split(' ');
     let Some(first_word) = words.next() else { return false };
     let Some(second_word) = words.next() else { return false };
-    TimeOfDay::read(first_word).is_some() && node_id(second_word).is_some()
+    TimeOfDay::read(first_word).is_some() && parse_node_id(second_word).is_some()
 }
 
 /// The open log files of one scenario.

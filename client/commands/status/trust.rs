@@ -63,9 +63,9 @@ fn untrusted_nodes_to_report(status: &NodeStatus) -> Vec<UntrustedNode<'_>> {
     for (node, reason_name) in untrusted_list(status) {
         let reason = Distrust::ALL.into_iter().find(|reason| reason.name() == reason_name);
 
-        // `NotNamed` means that the log has not registered the node's disk yet. That is normal in a new cluster,
+        // `Unregistered` means that the log has not registered the node's disk yet. That is normal in a new cluster,
         // because the disks are registered only after the first election.
-        if reason == Some(Distrust::NotNamed) && is_new_cluster(status) {
+        if reason == Some(Distrust::Unregistered) && is_new_cluster(status) {
             continue;
         }
         // `describe_log_problems` covers these.
@@ -135,7 +135,7 @@ fn describe_untrusted_node(
         Some(Distrust::OtherDisk) => warning("has a new disk (no majority has kept its data)", LOST_MAJORITY_HELP),
         Some(Distrust::OtherCluster) => warning("has the disk of another cluster", TWO_CLUSTERS_HELP),
         Some(Distrust::BeingReadmitted) => warning("is being readmitted", "wait until the leader has committed that"),
-        Some(Distrust::NotNamed) => describe_unregistered_node(options, node, statuses),
+        Some(Distrust::Unregistered) => describe_unregistered_node(options, node, statuses),
         _ => {
             let problem = format!("is marked {}", untrusted.reason_name);
             warning(&problem, "use a client of the same version as the node")

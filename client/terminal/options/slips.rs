@@ -12,7 +12,7 @@ use std::net::Ipv4Addr;
 
 use raft_lab::settings::cluster::check_address;
 use raft_lab::types::MAX_CLUSTER_SIZE;
-use raft_lab::types::field::named_node;
+use raft_lab::types::field::parse_node_name_or_number;
 
 use super::arguments::Arguments;
 use super::command::{Command, accepted_flags};
@@ -89,7 +89,7 @@ impl Address<'_> {
     fn first_in(list: &str) -> Option<Address<'_>> {
         let item = list.trim_start_matches(',').split(',').next()?;
         let address = match item.split_once('=') {
-            Some((node, address)) if named_node(node).is_some() => address,
+            Some((node, address)) if parse_node_name_or_number(node).is_some() => address,
             _ => item,
         };
         check_address(address).ok()?;

@@ -8,7 +8,7 @@
 use raft_lab::settings::flags::Flag;
 use raft_lab::text::nearest;
 use raft_lab::types::NodeId;
-use raft_lab::types::field::named_node;
+use raft_lab::types::field::parse_node_name_or_number;
 
 use super::command::{Command, GLOBAL_FLAGS, accepted_flags};
 use crate::terminal::runner::Runner;
@@ -57,7 +57,7 @@ fn start_or_stop_hint(word: &str, next_word: Option<&String>) -> Option<String> 
         "start" | "restart" => "start",
         _ => return None,
     };
-    let typed_node = next_word.and_then(|text| named_node(text));
+    let typed_node = next_word.and_then(|text| parse_node_name_or_number(text));
     let node = typed_node.unwrap_or(EXAMPLE_NODE);
     let example = if typed_node.is_some() { "" } else { "a node such as " };
 

@@ -55,7 +55,7 @@ impl Outgoing {
     /// Returns the approximate memory usage in bytes. A chunk counts as if it were already read.
     pub fn weight(&self) -> usize {
         let payload_bytes = match &self.payload {
-            Payload::Message { message, .. } => message.weight(),
+            Payload::Message { message, .. } => message.memory_size(),
             Payload::Chunk { chunk, .. } => chunk.bytes,
         };
         size_of::<Self>() + payload_bytes

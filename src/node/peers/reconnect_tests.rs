@@ -49,8 +49,8 @@ fn take_errors(peer: &MockPeer) -> Vec<String> {
 
 fn gets_checksum(peer: &MockPeer, connection: &mut Connection) -> bool {
     let mut message = append_entries(1, "é");
-    let Body::AppendEntries { sum, .. } = &mut message.body else { unreachable!() };
-    *sum = Some(7);
+    let Body::AppendEntries { checksum, .. } = &mut message.body else { unreachable!() };
+    *checksum = Some(7);
 
     peer.link.send(message.clone(), None);
     peer.receive(connection) == message

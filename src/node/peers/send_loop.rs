@@ -106,7 +106,7 @@ impl SendLoop<'_> {
             OutboxItem::HelloChanged => {
                 let hello = self.link.hello();
                 self.batch.push_str(&hello_line(&hello));
-                self.announced_readmission = hello.disk.since;
+                self.announced_readmission = hello.disk.readmitted_by;
             }
 
             // `run` has returned if this connection is closed, so this is late news about an earlier one.

@@ -30,7 +30,7 @@ pub type Connection = LineReader<TcpStream>;
 
 /// Returns the hello of `node`, whose disk ID is the same number.
 pub fn hello(node: u64) -> Hello {
-    Hello { node: NodeId(node), size: 3, disk: Disk { id: DiskId(node), since: EntryId::ZERO }, cluster: None }
+    Hello { node: NodeId(node), size: 3, disk: Disk { id: DiskId(node), readmitted_by: EntryId::ZERO }, cluster: None }
 }
 
 #[track_caller]
@@ -122,7 +122,8 @@ impl Drop for MockPeer {
 
 pub fn append_entries(term: u64, text: &str) -> Message {
     let entries = vec![Entry { id: EntryId::new(1, 1), command: Command::Append { session: None, text: text.into() } }];
-    let body = Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat: false, round: 0, entries, sum: None };
+    let body =
+        Body::AppendEntries { prev: EntryId::ZERO, commit: 0, heartbeat: false, round: 0, entries, checksum: None };
     Message { term, body }
 }
 
@@ -132,7 +133,7 @@ pub fn outgoing_text(length: usize) -> Outgoing {
 }
 
 pub fn chunk() -> Payload {
-    let meta = SnapshotMeta { last: EntryId::new(1, 1), sum: 0, bytes: 0, crc: 0 };
+    let meta = SnapshotMeta { last: EntryId::new(1, 1), checksum: 0, bytes: 0, crc: 0 };
     let chunk = SendChunk { to: NodeId(2), term: 1, meta, offset: 0, bytes: 0 };
     Payload::Chunk { file: Arc::new(dummy_snapshot_file(meta)), chunk }
 }
@@ -179,9 +180,9 @@ fn vote_is_not_sent_to_a_process_with_a_new_disk() {
     assert_eq!([peer.receive(&mut connection), peer.receive(&mut connection)], [vote(2), vote(4)]);
 }
 
-/// Returns node_1's hello after it has learned the cluster's ID, and that the entry `since` has readmitted it.
-fn changed_hello(since: EntryId) -> Hello {
-    Hello { cluster: Some(ClusterId(7)), disk: Disk { id: DiskId(1), since }, ..hello(1) }
+/// Returns node_1's hello after it has learned the cluster's ID, and that the entry `readmitted_by` has readmitted it.
+fn changed_hello(readmitted_by: EntryId) -> Hello {
+    Hello { cluster: Some(ClusterId(7)), disk: Disk { id: DiskId(1), readmitted_by }, ..hello(1) }
 }
 
 /// Sends a vote of term 1, then `new_hello`, and then a vote of term 2.

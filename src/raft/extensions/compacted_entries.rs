@@ -12,8 +12,8 @@
 
 use crate::raft::ready::AppendEntries;
 use crate::raft::state::{Raft, State};
+use crate::types::checksum::chain_entry;
 use crate::types::message::{Body, Conflict};
-use crate::types::sum::chain_entry;
 use crate::types::{EntryId, Index, NodeId, Term};
 
 /// The report of step 2 is an AppendEntries with this prevLogTerm, which no entry has.
@@ -48,7 +48,7 @@ impl Raft {
     pub(in crate::raft) fn request_entries_after_snapshot(&mut self, leader: NodeId, prev: EntryId, round: u64) {
         // The leader recognizes this step by the index, which is after `prev`. In an ordinary rejection, it is not.
         let next_index = self.log.base().index + 1;
-        self.send(leader, Body::Rejected { prev, conflict: Conflict::Lacks(next_index), round });
+        self.send(leader, Body::Rejected { prev, conflict: Conflict::ResumeAt(next_index), round });
     }
 
     /// Step 2, on the leader. The follower has rejected `prev_index`, because its snapshot ends at `snapshot_index`.
@@ -71,7 +71,7 @@ impl Raft {
                 round,
                 entries: Vec::new(),
                 // The follower does not read this checksum. Any value would do.
-                sum: Some(0),
+                checksum: Some(0),
             };
             self.send(follower, short_log_report);
             return;

@@ -17,8 +17,8 @@
 
 use crate::raft::ready::AppendEntries;
 use crate::raft::state::Raft;
+use crate::types::checksum::chain_entry;
 use crate::types::message::Body;
-use crate::types::sum::chain_entry;
 use crate::types::{Entry, EntryId, Index, NodeId, SnapshotMeta};
 
 /// How the log of a leader relates to this one, judging by one AppendEntries.

@@ -61,7 +61,7 @@ impl Raft {
     pub(in crate::raft) fn announce_last_entry(&mut self) {
         self.state = State::Follower { leader: None };
         for peer in self.peers() {
-            self.send(peer, Body::PreVote { last: self.log.last(), voter: None });
+            self.send(peer, Body::PreVote { last: self.log.last(), voter_disk: None });
         }
     }
 

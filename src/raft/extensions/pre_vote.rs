@@ -27,7 +27,7 @@ impl Raft {
         for peer in self.peers() {
             // If the peer has lost its data and rejoined, this is the id of its new data directory (`trust.rs`).
             let voter_disk = self.trust.readmitted_with(peer, next_term);
-            self.send(peer, Body::PreVote { last: self.log.last(), voter: voter_disk });
+            self.send(peer, Body::PreVote { last: self.log.last(), voter_disk });
         }
 
         // In a cluster of one node, its own pre-vote is a majority.

@@ -30,7 +30,7 @@ fn start(persistent: Persistent) -> Raft {
         settings: String::new().into(),
         rules: &Paper,
     };
-    let snapshot = SnapshotMeta { last: persistent.base, sum: 0, bytes: 1, crc: 0 };
+    let snapshot = SnapshotMeta { last: persistent.base, checksum: 0, bytes: 1, crc: 0 };
     let snapshot = if persistent.base == EntryId::ZERO { None } else { Some(snapshot) };
 
     let (raft, _) = Raft::new(config, persistent, snapshot, Duration::ZERO);
@@ -47,8 +47,8 @@ fn start_with_two_entries() -> Raft {
     start(Persistent { current_term: 1, entries, ..Persistent::default() })
 }
 
-fn peer_hello(cluster: Option<ClusterId>, since: EntryId) -> Hello {
-    Hello { node: PEER, size: 3, cluster, disk: Disk { id: DiskId(2), since } }
+fn peer_hello(cluster: Option<ClusterId>, readmitted_by: EntryId) -> Hello {
+    Hello { node: PEER, size: 3, cluster, disk: Disk { id: DiskId(2), readmitted_by } }
 }
 
 fn from_peer(term: Term, body: Body) -> Input {
@@ -56,7 +56,7 @@ fn from_peer(term: Term, body: Body) -> Input {
 }
 
 fn append_entries(prev: EntryId, entries: Vec<Entry>) -> Body {
-    Body::AppendEntries { prev, commit: 0, heartbeat: false, round: 0, entries, sum: None }
+    Body::AppendEntries { prev, commit: 0, heartbeat: false, round: 0, entries, checksum: None }
 }
 
 #[derive(Default)]
@@ -94,7 +94,7 @@ fn leader_continues_after_a_snapshot_that_ends_at_its_last_entry() {
     step(&mut raft, from_peer(2, Body::RequestVoteReply { granted: true }));
     assert_eq!(raft.log().last(), EntryId::new(3, 2));
 
-    let rejection = Body::Rejected { prev: EntryId::new(2, 1), conflict: Conflict::Lacks(4), round: 0 };
+    let rejection = Body::Rejected { prev: EntryId::new(2, 1), conflict: Conflict::ResumeAt(4), round: 0 };
     let sent = step(&mut raft, from_peer(2, rejection)).sent_to_peer;
 
     let [Body::AppendEntries { prev, .. }] = sent[..] else { panic!("{sent:?}") };
@@ -130,12 +130,13 @@ fn wrong_checksum_at_index_0_is_not_reported_as_a_short_log() {
 }
 
 fn with_checksum(mut request: Body, checksum: u32) -> Body {
-    let Body::AppendEntries { sum, .. } = &mut request else { panic!("{request:?}") };
+    let Body::AppendEntries { checksum: sum, .. } = &mut request else { panic!("{request:?}") };
     *sum = Some(checksum);
     request
 }
 
-const LEADER_SNAPSHOT: SnapshotMeta = SnapshotMeta { last: EntryId { index: 5, term: 2 }, sum: 7, bytes: 3, crc: 7 };
+const LEADER_SNAPSHOT: SnapshotMeta =
+    SnapshotMeta { last: EntryId { index: 5, term: 2 }, checksum: 7, bytes: 3, crc: 7 };
 
 fn snapshot_chunk() -> Input {
     from_peer(2, Body::InstallSnapshot { meta: LEADER_SNAPSHOT, offset: 0, data: "語".into() })
@@ -158,7 +159,8 @@ fn start_diverged() -> Raft {
 #[test]
 fn diverged_node_requests_a_corrupt_snapshot_again() {
     let mut raft = start_diverged();
-    let start_again = Body::SnapshotTaken { last: LEADER_SNAPSHOT.last, crc: LEADER_SNAPSHOT.crc, through: 0 };
+    let start_again =
+        Body::InstallSnapshotReply { last: LEADER_SNAPSHOT.last, crc: LEADER_SNAPSHOT.crc, stored_bytes: 0 };
 
     // Only the first failure is reported.
     for error_count in [1, 0] {
@@ -202,7 +204,7 @@ fn chunk_of(meta: SnapshotMeta, data: &str) -> Input {
 fn empty_chunk_is_answered_but_not_stored() {
     let mut raft = start_with_two_entries();
     let meta = SnapshotMeta { bytes: 6, ..LEADER_SNAPSHOT };
-    let stored = |through| [Body::SnapshotTaken { last: meta.last, crc: meta.crc, through }];
+    let stored = |stored_bytes| [Body::InstallSnapshotReply { last: meta.last, crc: meta.crc, stored_bytes }];
     step(&mut raft, chunk_of(meta, "語"));
     step(&mut raft, Input::ChunkStored { meta, through: 3 });
 
@@ -234,7 +236,7 @@ fn snapshot_of_committed_entries_is_acknowledged_only_with_their_checksum() {
         let mut raft = start_with_two_entries();
         raft.restore_committed(EntryId::new(2, 1), checksum);
 
-        let meta = SnapshotMeta { last: EntryId::new(2, 1), sum, ..LEADER_SNAPSHOT };
+        let meta = SnapshotMeta { last: EntryId::new(2, 1), checksum: sum, ..LEADER_SNAPSHOT };
         assert_eq!(step(&mut raft, chunk_of(meta, "語")).sent_to_peer, [reply]);
     }
 }
@@ -258,7 +260,7 @@ fn without_the_comparison_any_snapshot_is_accepted() {
     step(&mut raft, snapshot_chunk());
     assert_eq!(step(&mut raft, snapshot_stored(false)).sent_to_peer, [Body::Matched { index: 5, round: 0 }]);
 
-    let other_checksum = SnapshotMeta { sum: 8, ..LEADER_SNAPSHOT };
+    let other_checksum = SnapshotMeta { checksum: 8, ..LEADER_SNAPSHOT };
     assert_eq!(step(&mut raft, chunk_of(other_checksum, "語")).sent_to_peer, [Body::Matched { index: 5, round: 0 }]);
 }
 
@@ -268,7 +270,7 @@ fn entries_after_a_snapshot_are_kept_only_if_its_checksum_matches() {
 
     for (sum, last_index) in [(checksum, 2), (checksum + 1, 1)] {
         let mut raft = start_with_two_entries();
-        let meta = SnapshotMeta { last: EntryId::new(1, 1), sum, ..LEADER_SNAPSHOT };
+        let meta = SnapshotMeta { last: EntryId::new(1, 1), checksum: sum, ..LEADER_SNAPSHOT };
 
         step(&mut raft, chunk_of(meta, "語"));
         step(&mut raft, Input::SnapshotStored { meta, identity: Identity::default(), goes_on: true });
@@ -291,7 +293,7 @@ fn node_waits_only_for_an_entry_with_a_plausible_term() {
 
 #[test]
 fn node_with_a_lost_disk_forgets_a_silent_leader() {
-    let lost_disk = Disk { id: DiskId(99), since: EntryId::ZERO };
+    let lost_disk = Disk { id: DiskId(99), readmitted_by: EntryId::ZERO };
     let identity = Identity { cluster: Some(ClusterId(7)), disks: [(NodeId(1), lost_disk)].into() };
     let mut raft = start(Persistent { identity, ..Persistent::default() });
     step(&mut raft, from_peer(1, append_entries(EntryId::ZERO, Vec::new())));
@@ -324,7 +326,7 @@ fn only_a_newer_hello_erases_a_refusal() {
     let first = peer_hello(None, EntryId::ZERO);
     let with_cluster = peer_hello(Some(ClusterId(7)), EntryId::ZERO);
     let readmitted = peer_hello(Some(ClusterId(7)), EntryId::new(5, 1));
-    let other_disk = Hello { disk: Disk { id: DiskId(22), since: EntryId::ZERO }, ..first };
+    let other_disk = Hello { disk: Disk { id: DiskId(22), readmitted_by: EntryId::ZERO }, ..first };
 
     for (refuser, hello, role_after_timeout) in [
         (with_cluster, with_cluster, Role::Follower),
@@ -346,7 +348,7 @@ fn only_a_newer_hello_erases_a_refusal() {
 }
 
 fn heartbeat(prev: EntryId, commit: u64) -> Body {
-    Body::AppendEntries { prev, commit, heartbeat: true, round: 0, entries: Vec::new(), sum: None }
+    Body::AppendEntries { prev, commit, heartbeat: true, round: 0, entries: Vec::new(), checksum: None }
 }
 
 /// Starts a node with an empty disk, which hears the leader of a cluster that it will never join.

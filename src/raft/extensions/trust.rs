@@ -221,7 +221,7 @@ impl Raft {
         self.ready.records.push(Record::Identity(self.identity().clone()));
         for (peer, disk) in readmitted_nodes {
             // `disk.since` is the entry that has readmitted the peer.
-            self.report(EventKind::Readmitted { peer, by: disk.since, disk: disk.id });
+            self.report(EventKind::Readmitted { peer, by: disk.readmitted_by, disk: disk.id });
             self.reset_progress(peer);
         }
 

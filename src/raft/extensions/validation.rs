@@ -36,7 +36,7 @@ impl Raft {
 
         // The sender should have dropped such a message (`Raft::hello`). Safety must not depend on that, because a vote
         // from before the readmission could elect a second leader.
-        if predates_readmission(&message, hello.disk.since) {
+        if predates_readmission(&message, hello.disk.readmitted_by) {
             return;
         }
 

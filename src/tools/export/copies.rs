@@ -41,7 +41,7 @@ impl Log {
             match record {
                 Record::Entry(entry) => log.append(entry),
                 Record::Truncate { from } => log.truncate(from),
-                Record::Base { id, sum } => log.add_base(LogEnd { last: id, sum }),
+                Record::Base { id, checksum } => log.add_base(LogEnd { last: id, sum: checksum }),
                 Record::Vote { .. } | Record::Identity(_) => {}
             }
         }
@@ -182,7 +182,7 @@ impl Origin {
     }
 
     fn add_entry(&mut self, entry: &Entry) {
-        if let Command::Names(names) = &entry.command {
+        if let Command::RegisterDisks(names) = &entry.command {
             self.cluster = names.cluster.or(self.cluster);
         }
         self.random_ids.extend(session_of(entry).map(|session| session.client.nonce));
@@ -192,6 +192,6 @@ impl Origin {
 pub(super) fn session_of(entry: &Entry) -> Option<Session> {
     match entry.command {
         Command::Append { session, .. } | Command::Write { session, .. } => session,
-        Command::Noop | Command::Names(_) | Command::Readmit { .. } => None,
+        Command::Noop | Command::RegisterDisks(_) | Command::Readmit { .. } => None,
     }
 }

@@ -101,7 +101,7 @@ pub(super) fn fnv1a(mut hash: u64, bytes: &[u8]) -> u64 {
 
 /// Returns a `put` with as many values as fit into one entry, and an `append-to` for each further entry.
 fn list_changes(key: &Arc<str>, values: &[Arc<str>]) -> Vec<Change> {
-    let new_write = |kind| KeyWrite { kind, key: key.clone(), values: Vec::new(), plain: false };
+    let new_write = |kind| KeyWrite { kind, key: key.clone(), values: Vec::new(), legacy_quoting: false };
 
     let mut changes = Vec::new();
     let mut write = new_write(WriteKind::Put);

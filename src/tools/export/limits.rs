@@ -3,23 +3,23 @@
 use std::sync::Arc;
 
 use crate::store::{Applied, Store};
-use crate::types::{ClusterId, Command, Entry, EntryId, KeyWrite, Names, WriteKind};
+use crate::types::{ClusterId, Command, DiskRegistration, Entry, EntryId, KeyWrite, WriteKind};
 
 pub(super) struct TrialStore(Store);
 
 impl TrialStore {
     pub(super) fn new() -> TrialStore {
         // Some limits apply only after the entry that sets the cluster id.
-        let names = Names { cluster: Some(ClusterId(0)), ..Names::default() };
+        let names = DiskRegistration { cluster: Some(ClusterId(0)), ..DiskRegistration::default() };
 
         let mut store = TrialStore(Store::new());
-        store.apply(Command::Names(Arc::new(names)));
+        store.apply(Command::RegisterDisks(Arc::new(names)));
         store
     }
 
     /// Stores the list, and returns true, unless it exceeds a limit by itself or together with the earlier lists.
     pub(super) fn put(&mut self, key: &Arc<str>, values: &[Arc<str>]) -> bool {
-        let write = KeyWrite { kind: WriteKind::Put, key: key.clone(), values: values.to_vec(), plain: false };
+        let write = KeyWrite { kind: WriteKind::Put, key: key.clone(), values: values.to_vec(), legacy_quoting: false };
         let result = self.apply(Command::Write { session: None, write: Arc::new(write) });
         matches!(result, Applied::Ok(_))
     }

@@ -134,7 +134,7 @@ fn add_entry(export: &mut Export, entry: &Entry, dir: &Arc<Path>, replays: &[Rep
         Command::Append { text, .. } => std::slice::from_ref(text),
         Command::Write { write, .. } if write.key.as_ref() == LOG_KEY => &write.values,
         Command::Write { write, .. } => return add_key_write(export, entry, write, dir, replays),
-        Command::Noop | Command::Names(_) | Command::Readmit { .. } => return,
+        Command::Noop | Command::RegisterDisks(_) | Command::Readmit { .. } => return,
     };
 
     for (position, text) in texts.iter().enumerate() {

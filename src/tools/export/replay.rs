@@ -14,7 +14,7 @@ use super::fill::{FilledLog, fill};
 use crate::disk::LogEnd;
 use crate::disk::salvage::Snapshot;
 use crate::store::{Applied, Store, can_precede};
-use crate::types::sum::chain_entry;
+use crate::types::checksum::chain_entry;
 use crate::types::{Command, Entry, EntryId, Index, MAX_NUMBER, Session};
 
 /// The result of applying one log.
@@ -192,7 +192,7 @@ pub(super) fn is_session_query(entry: &Entry) -> bool {
 
 /// Returns a committed entry that `log` lacks, or up to which it has another checksum. The log must have no gaps.
 fn find_mismatch(log: &FilledLog, commits: &[LogEnd]) -> Option<EntryId> {
-    let base = LogEnd { last: log.base(), sum: log.snapshot.map_or(0, |snapshot| snapshot.meta.sum) };
+    let base = LogEnd { last: log.base(), sum: log.snapshot.map_or(0, |snapshot| snapshot.meta.checksum) };
     let mut unconfirmed: Vec<&LogEnd> = commits.iter().filter(|commit| commit.last.index >= base.last.index).collect();
     unconfirmed.retain(|commit| **commit != base);
 

@@ -11,7 +11,7 @@ use crate::store::{Store, snapshot};
 use crate::test_util::TempDir;
 use crate::text::Tokens;
 use crate::text::checksum::crc32;
-use crate::types::sum::chain_entry;
+use crate::types::checksum::chain_entry;
 use crate::types::{Entry, EntryId, MAX_NUMBER, MAX_TEXT_BYTES, MAX_VALUES};
 use crate::wire::entry::read_entry;
 

@@ -228,11 +228,11 @@ impl VirtualCluster {
     pub fn hello(&mut self, id: NodeId) -> Hello {
         let VirtualNode { config, synced, .. } = self.node(id);
 
-        // If the log has a record of this very disk, send that: its `since` is the entry that has readmitted the node,
+        // If the log has a record of this very disk, send that: its `readmitted_by` is the entry that has readmitted the node,
         // if the disk has replaced a lost one. Otherwise the hello has only the disk's id.
         let disk = match synced.identity.disks.get(&id) {
             Some(recorded) if recorded.id == config.disk => *recorded,
-            _ => Disk { id: config.disk, since: EntryId::ZERO },
+            _ => Disk { id: config.disk, readmitted_by: EntryId::ZERO },
         };
         Hello { node: id, size: config.size, cluster: synced.identity.cluster, disk }
     }

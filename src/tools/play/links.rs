@@ -144,7 +144,7 @@ pub fn abbreviate(line: &str) -> String {
         }
         Ok(message) => {
             let mut encoded = String::new();
-            peer::encode(&message.without_sum(), &mut encoded);
+            peer::encode(&message.without_checksum(), &mut encoded);
             encoded
         }
         Err(_) => line.to_string(),

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use crate::text::{Strings, TextError, Tokens, quote};
 use crate::types::NodeId;
-use crate::types::field::named_node;
+use crate::types::field::parse_node_name_or_number;
 
 const NO_NODE_ERROR: &str = "expected a node";
 
@@ -48,7 +48,7 @@ impl Members {
     /// Parses a node: `2` or `node_2`.
     pub fn node(self, word: &str) -> Result<NodeId, String> {
         let Members(size) = self;
-        match named_node(word) {
+        match parse_node_name_or_number(word) {
             Some(NodeId(number)) if number <= size => Ok(NodeId(number)),
             _ => Err(format!("expected a node, 1 to {size}, got {word:?}")),
         }

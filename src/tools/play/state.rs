@@ -135,7 +135,7 @@ impl VirtualNode {
     /// Creates a stopped node with an empty disk.
     pub fn new(config: Config) -> VirtualNode {
         let cluster = Cluster::of_size(config.size).unwrap_or_else(|error| unreachable!("{error}"));
-        let disk_before_step = Disk { id: config.disk, since: EntryId::ZERO };
+        let disk_before_step = Disk { id: config.disk, readmitted_by: EntryId::ZERO };
         VirtualNode {
             config,
             synced: Persistent::default(),

@@ -19,7 +19,7 @@ use super::terms::Terms;
 use crate::event::{EntryText, Event, EventKind, Span};
 use crate::text::differs_from_legacy_quoting;
 use crate::types::EntryId;
-use crate::types::sum::{Content, chain};
+use crate::types::checksum::{Content, chain};
 
 const EMPTY_LOG_CHECKSUM: u32 = 0;
 
@@ -105,7 +105,7 @@ pub fn checksum_after(prev_checksum: u32, span: &Span) -> Option<u32> {
         // `Words` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
         // The first release did not escape some characters, so with one of them the checksum depends on the release.
         EntryText::Words(command) if differs_from_legacy_quoting(command) => return None,
-        EntryText::Words(command) => Content::Words(command),
+        EntryText::Words(command) => Content::Formatted(command),
         // The line shows only a part of the text.
         EntryText::Long { .. } | EntryText::LongWrite { .. } => return None,
     };

@@ -22,7 +22,7 @@ const MAX_STEPS: usize = 200;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Prefix {
     pub last: EntryId,
-    /// Covers the IDs and the contents of all its entries (`types/sum.rs`).
+    /// Covers the IDs and the contents of all its entries (`types/checksum.rs`).
     pub checksum: u32,
 }
 

@@ -16,7 +16,7 @@ use crate::common::marks::add_marks;
 use crate::common::{TempDir, binary_path, clean_command};
 use raft_lab::event::mark::Mark;
 use raft_lab::types::EntryId;
-use raft_lab::types::sum::{Content, chain};
+use raft_lab::types::checksum::{Content, chain};
 use raft_lab::verify::logs::LogReader;
 
 const SETTINGS: &str = "election timeout 6-10 s, heartbeat every 2 s";

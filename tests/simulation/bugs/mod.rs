@@ -210,7 +210,7 @@ mutants! {
         fn answer_to_stale(&self, request: &Body) -> Option<Body> {
             match *request {
                 Body::AppendEntries { prev, round, .. } => {
-                    Some(Body::Rejected { prev, conflict: Conflict::Lacks(prev.index + 1), round })
+                    Some(Body::Rejected { prev, conflict: Conflict::ResumeAt(prev.index + 1), round })
                 }
                 _ => Paper.answer_to_stale(request),
             }

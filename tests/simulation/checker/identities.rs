@@ -1,8 +1,8 @@
 //! Checks that each node knows which disks belong to the cluster.
 //!
 //! A node that loses its disk forgets its votes and entries, so the other nodes must notice the loss. For that purpose,
-//! each disk has a random id, and log entries *register* one disk for each node. A `Names` entry registers a node's
-//! first disk, and a `Readmit` entry registers a replacement. The first `Names` entry also gives the cluster an id.
+//! each disk has a random id, and log entries *register* one disk for each node. A `RegisterDisks` entry registers a node's
+//! first disk, and a `Readmit` entry registers a replacement. The first `RegisterDisks` entry also gives the cluster an id.
 //!
 //! A node's *identity* is the result of applying these entries: the cluster id and the registered disks.
 
@@ -58,7 +58,7 @@ impl Checker {
         if let Command::Readmit { node, disk } = entry.command {
             self.disk_tracker.record_readmission(node, disk, entry.id.term);
         }
-        if matches!(entry.command, Command::Names(_) | Command::Readmit { .. }) {
+        if matches!(entry.command, Command::RegisterDisks(_) | Command::Readmit { .. }) {
             self.identities.insert(entry.id.index, self.reference_store.identity().clone());
         }
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use crate::store::{Store, snapshot};
-use crate::types::sum::chain_entry;
+use crate::types::checksum::chain_entry;
 use crate::types::{Entry, Index, NodeId, SnapshotMeta};
 
 use super::{CheckResult, fail};

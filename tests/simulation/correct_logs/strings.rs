@@ -31,7 +31,10 @@ fn random_entry(index: u64, rng: &mut Random) -> Entry {
     } else {
         let key = random_text(rng).into();
         let values = (0..rng.below(3)).map(|_| random_text(rng).into()).collect();
-        Command::Write { session: None, write: KeyWrite { kind: WriteKind::Put, key, values, plain: false }.into() }
+        Command::Write {
+            session: None,
+            write: KeyWrite { kind: WriteKind::Put, key, values, legacy_quoting: false }.into(),
+        }
     };
     Entry { id: EntryId::new(index, 1), command }
 }

@@ -137,8 +137,9 @@ fn leader_without_majority_limits_uncommitted_memory() {
     let mut rng = Random::from_seed(0);
     let mut node = TestNode::new_leader(&mut rng);
 
-    // `plain` would select the first release's way of quoting strings.
-    let write = KeyWrite { kind: WriteKind::Put, key: "a".into(), values: vec!["".into(); MAX_VALUES], plain: false };
+    // `legacy_quoting` would select the first release's way of quoting strings.
+    let write =
+        KeyWrite { kind: WriteKind::Put, key: "a".into(), values: vec!["".into(); MAX_VALUES], legacy_quoting: false };
     let command = Command::Write { session: None, write: write.into() };
     let puts = (1..=2_000).map(|token| Input::Propose { token, command: command.clone() }).collect();
 
@@ -179,8 +180,8 @@ fn leader_counts_its_own_copy_only_once_it_is_durable() {
 
 /// Returns the handshake that `node` sends if `disk` is the id of its data directory.
 fn hello(node: NodeId, disk: DiskId) -> Hello {
-    // `since` would name the entry that has readmitted the node after the loss of a disk.
-    Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, since: EntryId::ZERO } }
+    // `readmitted_by` would name the entry that has readmitted the node after the loss of a disk.
+    Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, readmitted_by: EntryId::ZERO } }
 }
 
 fn message_from_node_2(body: Body) -> Input {
@@ -193,9 +194,9 @@ fn ack_from_node_2(index: Index) -> Input {
     message_from_node_2(Body::Matched { index, round: 0 })
 }
 
-/// Describes a 10-byte snapshot that ends in term 1. `sum` is the checksum of the log, and `crc` that of the file.
+/// Describes a 10-byte snapshot that ends in term 1. `checksum` is the checksum of the log, and `crc` that of the file.
 fn made_up_snapshot(last_index: Index) -> SnapshotMeta {
-    SnapshotMeta { last: EntryId::new(last_index, 1), sum: ANY_CHECKSUM, bytes: 10, crc: ANY_CHECKSUM }
+    SnapshotMeta { last: EntryId::new(last_index, 1), checksum: ANY_CHECKSUM, bytes: 10, crc: ANY_CHECKSUM }
 }
 
 fn append_command() -> Command {

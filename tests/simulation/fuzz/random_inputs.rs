@@ -52,7 +52,7 @@ fn random_hello(rng: &mut Random, peer: NodeId) -> Hello {
         if has_cluster {
             hello.cluster = Some(cluster);
             let readmitting_entry = EntryId::new(rng.below(9), 1);
-            hello.disk.since = readmitting_entry;
+            hello.disk.readmitted_by = readmitting_entry;
         } else {
             hello.cluster = None;
         }
@@ -67,12 +67,12 @@ fn random_body(rng: &mut Random, term: Term) -> Body {
     let meta = random_snapshot_meta(rng, prev, term);
 
     // A candidate may claim that the receiver was readmitted with this disk.
-    let voter = if coin { Some(FIRST_REPLACEMENT_DISK) } else { None };
+    let voter_disk = if coin { Some(FIRST_REPLACEMENT_DISK) } else { None };
 
     match rng.below(14) {
-        0 => Body::PreVote { last: prev, voter },
+        0 => Body::PreVote { last: prev, voter_disk },
         1 => Body::PreVoteReply { granted: coin },
-        2 => Body::RequestVote { last: prev, voter },
+        2 => Body::RequestVote { last: prev, voter_disk },
         3 | 4 => Body::RequestVoteReply { granted: coin },
 
         // The replies to AppendEntries. `round` should echo a counter from the request.
@@ -82,7 +82,7 @@ fn random_body(rng: &mut Random, term: Term) -> Body {
         // Most snapshots have 10 bytes. These are half of such a snapshot, a whole one, and the reply to a chunk.
         7 => Body::InstallSnapshot { meta, offset: pick(rng, &[0, 0, 5, MAX_NUMBER]), data: "01234".into() },
         8 => Body::InstallSnapshot { meta, offset: 0, data: "0123456789".into() },
-        9 => Body::SnapshotTaken { last: meta.last, crc: meta.crc, through: random_number(rng) },
+        9 => Body::InstallSnapshotReply { last: meta.last, crc: meta.crc, stored_bytes: random_number(rng) },
 
         // The peer rejects the node's disk or log, or a request from an old term.
         10 if rng.one_in(4) => Body::Refused { disk: DiskId(rng.below(3)) },
@@ -96,7 +96,7 @@ fn random_body(rng: &mut Random, term: Term) -> Body {
             let commit = random_number(rng);
             let round = random_number(rng);
             let log_checksum = if rng.one_in(8) { Some(rng.below(3) as u32) } else { None };
-            Body::AppendEntries { prev, commit, heartbeat: coin, round, entries, sum: log_checksum }
+            Body::AppendEntries { prev, commit, heartbeat: coin, round, entries, checksum: log_checksum }
         }
     }
 }
@@ -106,13 +106,13 @@ fn random_body(rng: &mut Random, term: Term) -> Body {
 fn random_snapshot_meta(rng: &mut Random, random_id: EntryId, term: Term) -> SnapshotMeta {
     let last = if random_id.index == 0 || rng.one_in(2) { EntryId::new(4, term.max(1)) } else { random_id };
     let bytes = if rng.one_in(9) { MAX_NUMBER } else { 10 };
-    SnapshotMeta { last, sum: ANY_CHECKSUM, bytes, crc: last.index as u32 }
+    SnapshotMeta { last, checksum: ANY_CHECKSUM, bytes, crc: last.index as u32 }
 }
 
 fn random_conflict(rng: &mut Random, max_term: Term) -> Conflict {
     let index = random_number(rng).max(1);
     match rng.below(max_term + 1) {
-        0 => Conflict::Lacks(index),
+        0 => Conflict::ResumeAt(index),
         term => Conflict::Term(EntryId::new(index, term)),
     }
 }
@@ -121,7 +121,7 @@ fn random_conflict(rng: &mut Random, max_term: Term) -> Conflict {
 pub fn random_store_result(rng: &mut Random, chunk: &StoreChunk) -> Input {
     let meta = chunk.meta;
     let chunk_end = chunk.offset + chunk.data.len() as u64;
-    let disk = Disk { id: random_replacement_disk(rng), since: EntryId::new(1 + rng.below(9), 1) };
+    let disk = Disk { id: random_replacement_disk(rng), readmitted_by: EntryId::new(1 + rng.below(9), 1) };
 
     if rng.one_in(8) {
         Input::SnapshotBroken { meta, why: "so it is".to_owned() }

@@ -78,7 +78,7 @@ impl TestNode {
         let meta = made_up_snapshot(index);
         node.disk.apply(Record::Vote { term: 1, voted_for: None }).expect("a valid record");
         // A log's *base* is the last entry that a snapshot has replaced.
-        node.disk.apply(Record::Base { id: meta.last, sum: meta.sum }).expect("a valid record");
+        node.disk.apply(Record::Base { id: meta.last, checksum: meta.checksum }).expect("a valid record");
         node.snapshot = Some(meta);
         node.restart();
         node
@@ -142,7 +142,7 @@ impl TestNode {
     fn install_snapshot(&mut self, meta: SnapshotMeta) {
         // If the log lacked the snapshot's last entry, this step's records have already replaced the whole log.
         if self.disk.base != meta.last {
-            self.disk.compact(meta.last, meta.sum);
+            self.disk.compact(meta.last, meta.checksum);
         }
         self.snapshot = Some(meta);
     }
@@ -174,12 +174,12 @@ impl TestNode {
 
         let index = base + 1 + rng.below(commit - base);
         let last = self.raft.log().id(index).expect("a committed entry must be in the log");
-        let meta = SnapshotMeta { last, sum: self.raft.log().checksum(index), bytes: 10, crc: index as u32 };
+        let meta = SnapshotMeta { last, checksum: self.raft.log().checksum(index), bytes: 10, crc: index as u32 };
 
         // A real node would now start a new log file with these records. Building them must not panic.
         assert!(!self.raft.opening_records(index).is_empty());
 
-        self.disk.compact(last, meta.sum);
+        self.disk.compact(last, meta.checksum);
         let older_snapshot = self.snapshot.replace(meta);
         self.step(rng, vec![Input::SnapshotMade { meta }]);
 

@@ -264,8 +264,8 @@ impl Workload {
             _ => (WriteKind::Append, self.reads.choose_key(rng), vec![text]),
         };
 
-        // `plain` would select the first release's way of quoting strings.
-        Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, plain: false }) }
+        // `legacy_quoting` would select the first release's way of quoting strings.
+        Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, legacy_quoting: false }) }
     }
 
     /// Wakes a client, which handles a timeout and starts new operations. Returns the requests to send. `last_applied`

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use raft_lab::play::{Finding, Members, ReadClaim};
 use raft_lab::text::{Strings, quote, unquote};
 use raft_lab::types::NodeId;
-use raft_lab::types::field::named_node;
+use raft_lab::types::field::parse_node_name_or_number;
 
 use super::{StoryError, World};
 use crate::exam::student::history::UNSENDABLE_NONE;
@@ -77,7 +77,7 @@ impl ReadClaim for StudentClaim {
             ["client"] => (None, parse_append(after_colon)?),
             // With the Rust nodes, `never judge: one-vote` asks the safety checker.
             ["judge"] => return Err("not needed with Python nodes: the page highlights violations itself".to_string()),
-            [first, ..] if named_node(first).is_some() => {
+            [first, ..] if parse_node_name_or_number(first).is_some() => {
                 (Some(members.some_nodes(&names)?), parse_pattern(after_colon)?)
             }
             _ => (None, parse_pattern(text)?),
@@ -177,7 +177,7 @@ impl TraceLine<'_> {
         let (name, text) = rest.split_once(' ')?;
 
         // The trace calls the client `web`.
-        let source = if name == "web" { Source::Client } else { Source::Node(named_node(name)?) };
+        let source = if name == "web" { Source::Client } else { Source::Node(parse_node_name_or_number(name)?) };
         let printed_text = text.strip_prefix("prints ");
         Some(TraceLine { index, source, text: printed_text.unwrap_or(text), is_printed: printed_text.is_some() })
     }

@@ -27,7 +27,7 @@ pub use finding::Finding;
 pub use formats::claim_keywords;
 
 use crate::tools::verify::property::Property;
-use crate::types::field::node_id;
+use crate::types::field::parse_node_id;
 use crate::types::{EntryId, NodeId, Role, Term};
 
 /// The cost of passing one line to the safety checker, compared with matching one word against it.
@@ -112,7 +112,7 @@ impl Word {
 
     /// Returns true for a node name, such as `node_2`.
     fn is_node(&self) -> bool {
-        matches!(self, Word::Other(word) if node_id(word).is_some())
+        matches!(self, Word::Other(word) if parse_node_id(word).is_some())
     }
 }
 

@@ -19,7 +19,7 @@ use crate::text::{Tokens, nearest, number, quote};
 use crate::tools::play::judge;
 use crate::tools::play::members::{Members, ReadClaim, error_text, split_words};
 use crate::types::Role;
-use crate::types::field::{node_id, parse_entry_id};
+use crate::types::field::{parse_entry_id, parse_node_id};
 
 /// Words that are ignored. They are allowed because users copy them from log lines.
 const FILLER_WORDS: [&str; 5] = ["from", "to", "on", "for", "by"];
@@ -46,7 +46,7 @@ fn split_off_subject(text: &str, members: Members) -> Result<(Subject, &str), St
     let Some((before_colon, after_colon)) = text.split_once(':') else { return Ok((Subject::AnyNode, text)) };
 
     let names: Vec<&str> = before_colon.split([',', ' ', '\t']).filter(|name| !name.is_empty()).collect();
-    let looks_like_node = |name: &str| number(name).is_some() || node_id(name).is_some();
+    let looks_like_node = |name: &str| number(name).is_some() || parse_node_id(name).is_some();
     let subject = match names[..] {
         ["*"] => Subject::Nodes(members.all()),
         ["client"] => Subject::Client,

@@ -14,7 +14,7 @@ use crate::event::paint::without_colors;
 use crate::event::{Event, EventKind};
 use crate::text::Strings;
 use crate::types::NodeId;
-use crate::types::field::node_id;
+use crate::types::field::parse_node_id;
 
 /// The shape of the time at the beginning of a line. Each `0` stands for any digit.
 const TIME_PATTERN: &str = "00:00:00.000";
@@ -93,7 +93,7 @@ pub fn parse_line_head(text: &str) -> Option<NodeId> {
     }
 
     let mut words = after_time.split_whitespace();
-    let node = node_id(words.next()?)?;
+    let node = parse_node_id(words.next()?)?;
 
     // `12:00:00.001 node_1 |` is a prefix with a timestamp, and not the node's own line.
     let next_word = words.next();
