@@ -122,7 +122,7 @@ fn parse_peer_line(text: &str) -> Option<(NodeId, PeerState)> {
 
     let line = WatchedLine::parse(text);
     let event = line.event()?;
-    match event.fact {
+    match event.kind {
         EventKind::Peer { peer, state, .. } => Some((peer, state)),
         _ => None,
     }

@@ -48,8 +48,11 @@ fn key_for_cause(event: &Event, cause_ref: CauseRef) -> Json {
 
     // `Cause::Denied` stands for both a vote and a pre-vote, but a node denies them for different reasons. So a denied
     // pre-vote gets a key of its own, and no arrow joins the two. The voter logs the event `Denied`, and the candidate
-    // logs `Refused`.
-    let is_pre_vote = matches!(event.fact, EventKind::Denied { pre: true, .. } | EventKind::Refused { pre: true, .. });
+    // logs `DenialReceived`.
+    let is_pre_vote = matches!(
+        event.kind,
+        EventKind::VoteDenied { pre_vote: true, .. } | EventKind::DenialReceived { pre_vote: true, .. }
+    );
     if is_pre_vote && matches!(cause, Cause::Denied { .. }) {
         return key_without_range(("pre-vote", cause));
     }
@@ -69,7 +72,7 @@ fn gets_arrow(event: &Event, cause: Cause) -> bool {
         Cause::Leads(..) => false,
         // The replication of an entry. It causes a commit only if the entry is from the current term: counting replicas
         // does not commit an entry from an older term (Figure 8 of the Raft paper).
-        Cause::Copied(_, entry_term) if matches!(event.fact, EventKind::Commit { .. }) => entry_term == event.term,
+        Cause::Copied(_, entry_term) if matches!(event.kind, EventKind::Commit { .. }) => entry_term == event.term,
         _ => true,
     }
 }
@@ -80,8 +83,8 @@ fn extra_needed_keys(event: &Event) -> Vec<Json> {
     let node = event.node;
     let at = millis_of_day(event.at);
 
-    match &event.fact {
-        EventKind::Denied { pre: true, to: candidate, .. } => {
+    match &event.kind {
+        EventKind::VoteDenied { pre_vote: true, to: candidate, .. } => {
             // The line lacks the term that the candidate asked about, so assume the usual case.
             let requested_term = event.term.saturating_add(1);
             vec![key_without_range(Cause::Asks(*candidate, requested_term))]

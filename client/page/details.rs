@@ -24,7 +24,7 @@ const MILLIS_PER_DAY: u64 = 24 * 60 * 60 * 1000;
 pub fn reason_json(reason: &Reason) -> Json {
     let members = match *reason {
         // Reasons to deny a vote or a pre-vote. `own` is the voter's value.
-        Reason::ShorterLog { its: candidate_last, mine: own_last } => {
+        Reason::LogNotUpToDate { candidate_last, own_last } => {
             members! { type: "shorterLog", last: candidate_last, own: own_last }
         }
         Reason::LacksCommittedEntry { missing, .. } => members! { type: "lacksEntry", id: missing },
@@ -39,11 +39,11 @@ pub fn reason_json(reason: &Reason) -> Json {
 
         // Reasons to change the role or term, or to truncate the log. `Leads` also denies a pre-vote.
         Reason::Leads { leader, term } => members! { type: "leads", node: leader, term: term },
-        Reason::IsAt { node, term, .. } => members! { type: "newerTerm", node: node, term: term },
-        Reason::NoAnswers { quiet: time_without_majority } => {
+        Reason::HigherTerm { node, term, .. } => members! { type: "newerTerm", node: node, term: term },
+        Reason::QuorumLost { quiet: time_without_majority } => {
             members! { type: "noMajority", ms: millis(time_without_majority) }
         }
-        Reason::LeaderHas { leader, .. } => members! { type: "conflict", node: leader },
+        Reason::ConflictingEntry { leader, .. } => members! { type: "conflict", node: leader },
 
         _ => return Json::Null,
     };
@@ -54,10 +54,10 @@ pub fn reason_json(reason: &Reason) -> Json {
 /// neither covers the reason, for example a lost disk.
 pub fn paper_section(reason: &Reason) -> &'static str {
     match reason {
-        Reason::ShorterLog { .. } => "§5.4.1",
+        Reason::LogNotUpToDate { .. } => "§5.4.1",
         Reason::Voted { .. } | Reason::VotedForItself { .. } | Reason::Leads { .. } => "§5.2",
-        Reason::TermIsOver { .. } | Reason::IsAt { .. } => "§5.1",
-        Reason::NoAnswers { .. } => "thesis §6.2",
+        Reason::TermIsOver { .. } | Reason::HigherTerm { .. } => "§5.1",
+        Reason::QuorumLost { .. } => "thesis §6.2",
         Reason::HeardLeader { .. } => "thesis §9.6",
         _ => "",
     }

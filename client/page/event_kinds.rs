@@ -48,24 +48,26 @@ pub fn kind_members(kind: &EventKind) -> Members {
             timerLeft: why.timer_left().map(millis),
         },
 
-        // Elections. The voter logs `Granted` or `Denied`, and the candidate logs `Received` or `Refused`.
+        // Elections. The voter logs `VoteGranted` or `VoteDenied`, and the candidate logs `VoteReceived` or `DenialReceived`.
         EventKind::VotedForItself { votes, size } => members! { kind: "voteSelf", votes: *votes as u64, size: *size },
-        EventKind::Granted { pre, to: candidate, .. } => members! { kind: "granted", pre: *pre, peer: *candidate },
-        EventKind::Denied { pre, to: candidate, why } => members! {
+        EventKind::VoteGranted { pre_vote, to: candidate, .. } => {
+            members! { kind: "granted", pre: *pre_vote, peer: *candidate }
+        }
+        EventKind::VoteDenied { pre_vote, to: candidate, why } => members! {
             kind: "denied",
-            pre: *pre,
+            pre: *pre_vote,
             peer: *candidate,
             why: Json::string(why),
             reason: reason_json(why),
             section: paper_section(why),
         },
-        EventKind::Received { pre, from: voter, votes, size } => {
-            members! { kind: "received", pre: *pre, peer: *voter, votes: *votes as u64, size: *size }
+        EventKind::VoteReceived { pre_vote, from: voter, votes, size } => {
+            members! { kind: "received", pre: *pre_vote, peer: *voter, votes: *votes as u64, size: *size }
         }
-        EventKind::Refused { pre, by: voter, votes, size } => {
-            members! { kind: "refused", pre: *pre, peer: *voter, votes: *votes as u64, size: *size }
+        EventKind::DenialReceived { pre_vote, by: voter, votes, size } => {
+            members! { kind: "refused", pre: *pre_vote, peer: *voter, votes: *votes as u64, size: *size }
         }
-        EventKind::AskedAgain { .. } => members! { kind: "askedAgain" },
+        EventKind::PreVoteRetried { .. } => members! { kind: "askedAgain" },
 
         // Replication.
         EventKind::HeartbeatSent { .. } => members! { kind: "beatSent" },
@@ -129,7 +131,7 @@ fn append_fields(span: &Span, source: Source) -> Members {
     };
     let is_from_client = source == Source::Client;
     // With such an entry, the leader records the id of a node's data directory, to notice if the node loses its data.
-    let registers_disks = source == Source::NamesDisks;
+    let registers_disks = source == Source::RegisterDisks;
 
     let mut fields = span_fields("append", span);
     fields.extend(members! { source: sender_id, client: is_from_client, disks: registers_disks });
@@ -139,7 +141,7 @@ fn append_fields(span: &Span, source: Source) -> Members {
 /// Returns the fields of a line about a *span*, which is a range of log entries. `words` is the entries as the line
 /// shows them, such as `3 entries "a" … "c" sum=1f3c09aa`, and `end` is only the last one, `"c"`.
 fn span_fields(kind: &str, span: &Span) -> Members {
-    let last_entry_text = Json::string(&span.closing);
+    let last_entry_text = Json::string(&span.last_text);
     members! { kind: kind, first: span.first, last: span.last, words: entry_texts(span), end: last_entry_text }
 }
 

@@ -101,7 +101,7 @@ fn denial_text(reason: &Reason) -> String {
     match reason {
         Reason::VotedForItself { .. } => "I have voted for myself".to_string(),
         Reason::Voted { candidate } => format!("I have voted for {candidate}"),
-        Reason::ShorterLog { mine, .. } => format!("my log ends at {mine}"),
+        Reason::LogNotUpToDate { own_last, .. } => format!("my log ends at {own_last}"),
         Reason::Leads { leader, .. } | Reason::HeardLeader { leader, .. } => format!("{leader} leads"),
         other => other.to_string(),
     }

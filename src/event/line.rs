@@ -5,7 +5,7 @@
 //! 12:00:07.416 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1
 //! ```
 //!
-//! The parts before the text are the *columns*. An [`Event`] has them as fields, except for the topic. Its field `fact`
+//! The parts before the text are the *columns*. An [`Event`] has them as fields, except for the topic. Its field `kind`
 //! is an [`EventKind`], which determines the topic and the text according to the `event_kinds!` table below.
 //!
 //! Each parser takes the unread input as `&mut &str`, and *consumes* what it recognizes by advancing past it.
@@ -130,20 +130,20 @@ event_kinds! {
     "TERM" Term { from, why } = ["t" from " -> t" [term] ": " why];
 
     "VOTE" VotedForItself { votes, size } = ["voted for " [node] " (itself): " (votes size)];
-    "VOTE" Granted { pre: true, to, term } = ["pre-vote granted to " to " for t" term];
-    "VOTE" Granted { pre: false, to, term } = ["granted to " to {term}];
-    "VOTE" Denied { pre, to, why } = [pre "denied to " to ": " why];
-    "VOTE" Received { pre, from, votes, size } = [pre "received from " from ": " (votes size)];
-    "VOTE" Refused { pre, by, votes, size } = [pre "refused by " by ": " (votes size) " so far"];
-    "VOTE" AskedAgain { why } = ["pre-vote asked again: " why];
+    "VOTE" VoteGranted { pre_vote: true, to, term } = ["pre-vote granted to " to " for t" term];
+    "VOTE" VoteGranted { pre_vote: false, to, term } = ["granted to " to {term}];
+    "VOTE" VoteDenied { pre_vote, to, why } = [pre_vote "denied to " to ": " why];
+    "VOTE" VoteReceived { pre_vote, from, votes, size } = [pre_vote "received from " from ": " (votes size)];
+    "VOTE" DenialReceived { pre_vote, by, votes, size } = [pre_vote "refused by " by ": " (votes size) " so far"];
+    "VOTE" PreVoteRetried { why } = ["pre-vote asked again: " why];
 
     "HEARTBEAT" HeartbeatSent { to } = ["sent to " to];
     "HEARTBEAT" HeartbeatReceived { from } = ["received from leader " from];
 
     "APPEND" Append { span, source: Source::Leader(leader) } = [span " from leader " leader];
     "APPEND" Append { span, source: Source::Client } = [span " from client"];
-    "APPEND" Append { span, source: Source::OpensTerm } = [span ": opens term " [term]];
-    "APPEND" Append { span, source: Source::NamesDisks } = [span ": names disks"];
+    "APPEND" Append { span, source: Source::NewLeader } = [span ": opens term " [term]];
+    "APPEND" Append { span, source: Source::RegisterDisks } = [span ": names disks"];
     "REPLICATED" Replicated { first, last, on, copies, size } = [(first last) " on " on ": " (copies size)];
     "COMMIT" Commit { span } = [span];
     "TRUNCATE" Truncate { first, last, why } = [(first last) ": " why];
@@ -151,10 +151,10 @@ event_kinds! {
     "PEER" Peer { peer, state, why, disk } = [peer " " state ": " (why disk)];
     "PEER" Readmitted { peer, by, disk } = [peer " readmitted by " (by disk)];
 
-    "SNAPSHOT" Compacted { last, sum, bytes, entries } =
-        ["made through " last " sum=" sum ": " bytes " bytes, " entries " entries leave the log"];
-    "SNAPSHOT" Installed { last, sum, bytes, from } =
-        ["installed through " last " sum=" sum " from leader " from ": " bytes " bytes"];
+    "SNAPSHOT" Compacted { last, checksum, bytes, entries } =
+        ["made through " last " sum=" checksum ": " bytes " bytes, " entries " entries leave the log"];
+    "SNAPSHOT" Installed { last, checksum, bytes, from } =
+        ["installed through " last " sum=" checksum " from leader " from ": " bytes " bytes"];
     "SNAPSHOT" Snapshot { text } = [text];
 
     "CLIENT" Client { text } = [text];
@@ -268,7 +268,7 @@ impl fmt::Display for Event {
 impl Event {
     /// Formats the columns that precede the text.
     pub(super) fn columns(&self) -> impl fmt::Display {
-        let Event { at, node, term, role, fact: kind } = self;
+        let Event { at, node, term, role, kind } = self;
         let time = TimeOfDay(*at);
         let role = role.column();
         let topic = kind.topic();
@@ -282,12 +282,12 @@ impl Event {
     /// Formats the text after the TOPIC column.
     pub fn text(&self) -> impl fmt::Display {
         let columns = Columns { node: self.node, term: self.term, role: self.role };
-        fmt::from_fn(move |f| self.fact.write_to(columns, f))
+        fmt::from_fn(move |f| self.kind.write_to(columns, f))
     }
 
     /// Returns a compact form of the line, without time and node: `L t1 COMMIT 2@1 "SET 5"`.
     pub fn short_text(&self) -> String {
-        format!("{} t{} {} {}", self.role.letter(), self.term, self.fact.topic(), self.text())
+        format!("{} t{} {} {}", self.role.letter(), self.term, self.kind.topic(), self.text())
     }
 }
 
@@ -368,7 +368,7 @@ fn parse_event(mut line: &str) -> Option<Event> {
     if is_truncated_snapshot(&kind) {
         return None;
     }
-    Some(Event { at, node, term, role, fact: kind })
+    Some(Event { at, node, term, role, kind })
 }
 
 /// Consumes one column, including its padding and the separating space, and returns its value.

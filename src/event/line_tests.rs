@@ -83,7 +83,7 @@ fn lines_round_trip_and_are_canonical() {
     assert_round_trip(&other_lines, reencode);
     assert_canonical(&lines, reencode);
     let line = "00:00:00.000 node_2 t3  FOLLOWER  ERROR      two\\nlines";
-    assert_eq!(line.parse::<Event>().map(|event| event.fact), Ok(EventKind::Error { text: "two\nlines".to_string() }));
+    assert_eq!(line.parse::<Event>().map(|event| event.kind), Ok(EventKind::Error { text: "two\nlines".to_string() }));
     // These lines look plausible, but a correct node never prints them.
     let prefix = "12:00:12.003 node_1 t1  LEADER    ";
     for bad in [
@@ -125,8 +125,8 @@ fn extra_space_does_not_change_an_event() {
 fn every_table_row_is_reachable() {
     let row_of = |line: &str| {
         let event: Event = line.parse().unwrap();
-        let Event { node, term, role, ref fact, .. } = event;
-        EventKind::parse(fact.topic(), &event.text().to_string(), Columns { node, term, role }).unwrap().0
+        let Event { node, term, role, ref kind, .. } = event;
+        EventKind::parse(kind.topic(), &event.text().to_string(), Columns { node, term, role }).unwrap().0
     };
     let reached: BTreeSet<usize> = SAMPLE.lines().skip(1).map(row_of).collect();
     let unreached: Vec<_> =
@@ -161,7 +161,7 @@ fn random_command(random: &mut Random) -> Command {
 
 #[test]
 fn events_with_random_strings_round_trip() {
-    let event_with = |fact| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, fact };
+    let event_with = |kind| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, kind };
     let mut random = Random::from_seed(21);
     for _ in 0..case_count(2_000) {
         let error = event_with(EventKind::Error { text: random_text(&mut random) });
@@ -170,8 +170,8 @@ fn events_with_random_strings_round_trip() {
         let entries = [5, 6].map(entry);
         for last in &entries {
             let span = Span::of(&entries[0], last, 7);
-            for fact in [EventKind::Commit { span: span.clone() }, EventKind::Append { span, source: Source::Client }] {
-                let event = event_with(fact);
+            for kind in [EventKind::Commit { span: span.clone() }, EventKind::Append { span, source: Source::Client }] {
+                let event = event_with(kind);
                 assert_eq!(event.to_string().parse(), Ok(event));
             }
         }
@@ -185,7 +185,7 @@ fn long_strings_show_a_prefix_and_a_checksum() {
         command: Command::Append { session: None, text: text.into() },
     };
     let (short, long) = (entry(1, &"é".repeat(128)), entry(2, &"é".repeat(129)));
-    assert_eq!(Span::of(&short, &short, 7).sum, None);
+    assert_eq!(Span::of(&short, &short, 7).checksum, None);
     let long_span = Span::of(&long, &long, 7);
     assert_eq!(long_span.to_string(), format!("2@1 \"{}\"… 258 bytes sum=00000007", "é".repeat(64)));
     let range_text = Span::of(&short, &long, 7).to_string();
@@ -197,7 +197,7 @@ fn long_strings_show_a_prefix_and_a_checksum() {
 
 #[test]
 fn times_are_shown_modulo_a_day() {
-    let (at, fact) = (Duration::from_millis(25 * 3_600_000 + 61_001), EventKind::Fault { text: "heal".to_owned() });
-    let event = Event { at, node: NodeId(1), term: 1, role: Role::Leader, fact };
+    let (at, kind) = (Duration::from_millis(25 * 3_600_000 + 61_001), EventKind::Fault { text: "heal".to_owned() });
+    let event = Event { at, node: NodeId(1), term: 1, role: Role::Leader, kind };
     assert_eq!(event.to_string(), "01:01:01.001 node_1 t1  LEADER    FAULT      heal");
 }

@@ -50,17 +50,17 @@ pub struct Event {
     pub term: Term,
     pub role: Role,
     /// The event's type and details.
-    pub fact: EventKind,
+    pub kind: EventKind,
 }
 
 /// The origin of appended entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Source {
     /// The leader's own no-op entry at the start of its term.
-    OpensTerm,
+    NewLeader,
     /// The leader's entry that registers the *disk* (the random id of the data directory) of a node that connected
     /// during its term. The cluster then notices if that node loses its data.
-    NamesDisks,
+    RegisterDisks,
     Client,
     Leader(NodeId),
 }
@@ -78,8 +78,8 @@ str_enum! {
 /// line, and an example of the details (`·` separates alternatives). These fields recur:
 ///
 /// - `size`: the number of nodes in the cluster
-/// - `sum`: the running checksum of the replicated log, up to the last entry that the event refers to
-/// - `pre`: true for a pre-vote (a trial vote before the node increases its term), false for a real vote
+/// - `checksum`: the running checksum of the replicated log, up to the last entry that the event refers to
+/// - `pre_vote`: true for a pre-vote (a trial vote before the node increases its term), false for a real vote
 /// - `why`: the reason for the event
 /// - `span`: a range of consecutive entries, with the text of the first and the last
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +96,7 @@ pub enum EventKind {
         new_disk: bool,
         snapshot: EntryId,
         last: EntryId,
-        sum: u32,
+        checksum: u32,
         disk: Option<DiskId>,
     },
     /// STATE `follower -> pre-candidate: no heartbeat for 7.411 s` (the new role is [`Event::role`])
@@ -106,15 +106,15 @@ pub enum EventKind {
     /// VOTE `voted for node_1 (itself): 1 of 3` (not logged for a pre-vote)
     VotedForItself { votes: usize, size: u64 },
     /// VOTE `granted to node_1`; pre-vote: `pre-vote granted to node_1 for t1`
-    Granted { pre: bool, to: NodeId, term: Term },
+    VoteGranted { pre_vote: bool, to: NodeId, term: Term },
     /// VOTE, at the voter: `denied to node_1: already voted for node_3`; `pre-vote denied to node_1: …`
-    Denied { pre: bool, to: NodeId, why: Reason },
+    VoteDenied { pre_vote: bool, to: NodeId, why: Reason },
     /// VOTE `received from node_2: 2 of 3`; `pre-vote received from node_2: 2 of 3`
-    Received { pre: bool, from: NodeId, votes: usize, size: u64 },
+    VoteReceived { pre_vote: bool, from: NodeId, votes: usize, size: u64 },
     /// VOTE, at the candidate: `refused by node_2: 1 of 3 so far`; `pre-vote refused by node_2: 1 of 3 so far`
-    Refused { pre: bool, by: NodeId, votes: usize, size: u64 },
+    DenialReceived { pre_vote: bool, by: NodeId, votes: usize, size: u64 },
     /// VOTE `pre-vote asked again: no majority for 1.204 s` (the node starts another round of pre-votes)
-    AskedAgain { why: Reason },
+    PreVoteRetried { why: Reason },
     /// HEARTBEAT `sent to node_2, node_3`
     HeartbeatSent { to: Vec<NodeId> },
     /// HEARTBEAT `received from leader node_1`
@@ -140,9 +140,9 @@ pub enum EventKind {
     /// The peer had lost its data. The entry `by` lets it vote again, with its new disk.
     Readmitted { peer: NodeId, by: EntryId, disk: DiskId },
     /// SNAPSHOT `made through 100@3 sum=1f3c09aa: 2345 bytes, 96 entries leave the log`
-    Compacted { last: EntryId, sum: u32, bytes: u64, entries: u64 },
+    Compacted { last: EntryId, checksum: u32, bytes: u64, entries: u64 },
     /// SNAPSHOT `installed through 100@3 sum=1f3c09aa from leader node_1: 2345 bytes`
-    Installed { last: EntryId, sum: u32, bytes: u64, from: NodeId },
+    Installed { last: EntryId, checksum: u32, bytes: u64, from: NodeId },
     /// SNAPSHOT, free text
     Snapshot { text: String },
     /// FAULT, free text

@@ -49,7 +49,7 @@ pub fn of_role(role: Role) -> &'static str {
 }
 
 /// Returns the colour code for lines with this kind of event, or `None` for the default style.
-pub fn of_fact(kind: &EventKind) -> Option<&'static str> {
+pub fn of_kind(kind: &EventKind) -> Option<&'static str> {
     match kind {
         EventKind::Error { .. } => Some(BOLD_RED),
         EventKind::State { .. } => Some(BOLD),
@@ -74,7 +74,7 @@ pub fn push_line(out: &mut String, event: &Event, line: &str) {
 /// Like [`push_line`], but for a line whose mark is passed separately.
 pub(super) fn push_with_mark(out: &mut String, event: &Event, line: &str, mark: Option<Mark>) {
     let role_code = of_role(event.role);
-    let kind_code = of_fact(&event.fact).unwrap_or_default();
+    let kind_code = of_kind(&event.kind).unwrap_or_default();
     let is_colored = !role_code.is_empty() || !kind_code.is_empty();
 
     out.push_str(role_code);

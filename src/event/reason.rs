@@ -23,12 +23,12 @@ pub enum Reason {
     /// `2 of 3 votes`
     Votes { votes: usize, size: u64 },
     /// `no majority has answered for 6.001 s`. `quiet` is the time since the leader's last contact with a majority.
-    NoAnswers { quiet: Duration },
+    QuorumLost { quiet: Duration },
     /// `node_2 leads t3`
     Leads { leader: NodeId, term: Term },
     /// `node_2 is at t3`: that node has a higher term. A follower that received a vote request adds
     /// `; my own timer had 1.304 s left`.
-    IsAt { node: NodeId, term: Term, timer_left: Option<Duration> },
+    HigherTerm { node: NodeId, term: Term, timer_left: Option<Duration> },
     /// `t2 is over, this is t3`. `asked` is the term of the request.
     TermIsOver { asked: Term, current: Term },
     /// `leader node_1 was heard 1.204 s ago`
@@ -37,8 +37,8 @@ pub enum Reason {
     Voted { candidate: NodeId },
     /// `already voted for node_3 (itself)`
     VotedForItself { node: NodeId },
-    /// `its log ends at 3@1, mine at 5@2`. The candidate's log (`its`) is less up to date than the voter's (`mine`).
-    ShorterLog { its: EntryId, mine: EntryId },
+    /// `its log ends at 3@1, mine at 5@2`. The candidate's log (`its`) is less up to date than the voter's (`own_last`).
+    LogNotUpToDate { candidate_last: EntryId, own_last: EntryId },
     /// `its log ends at 3@1, but 5@2 is committed`. The voter has lost the committed entry `missing`, and the
     /// candidate's log is less up to date than that entry.
     LacksCommittedEntry { candidate_last: EntryId, missing: EntryId },
@@ -51,11 +51,11 @@ pub enum Reason {
     NewDisk { peer: NodeId },
     /// `this node came back in t4 with a new disk, it votes in later terms only`. The node was readmitted in `term`,
     /// and has lost its record of the votes that it cast until then.
-    CameBack { term: Term },
+    ReadmittedInTerm { term: Term },
     /// `leader node_1 has 5@3 there`. The leader's `entry` conflicts with this node's entry at that index.
-    LeaderHas { leader: NodeId, entry: EntryId },
+    ConflictingEntry { leader: NodeId, entry: EntryId },
     /// `10.0.0.3:1234: connection refused`
-    Refused { at: Address },
+    ConnectionRefused { at: Address },
     /// `node_3:1234: its name does not resolve`
     NoSuchName { at: Address },
     /// `closed by it`. The peer closed the connection.
@@ -98,29 +98,29 @@ template_table! { Reason:
     NoMajority { since } = ["no majority for " since];
     PreVotes { votes, size } = [(votes size) " would vote for it"];
     Votes { votes, size } = [(votes size) " votes"];
-    NoAnswers { quiet } = ["no majority has answered for " quiet];
+    QuorumLost { quiet } = ["no majority has answered for " quiet];
     Leads { leader, term } = [leader " leads t" term];
-    IsAt { node, term, timer_left: None } = [node " is at t" term];
-    IsAt { node, term, timer_left: Some(left) } = [node " is at t" term "; my own timer had " left " left"];
+    HigherTerm { node, term, timer_left: None } = [node " is at t" term];
+    HigherTerm { node, term, timer_left: Some(left) } = [node " is at t" term "; my own timer had " left " left"];
 
     TermIsOver { asked, current } = ["t" asked " is over, this is t" current];
     HeardLeader { leader, quiet } = ["leader " leader " was heard " quiet " ago"];
     Voted { candidate } = ["already voted for " candidate];
     VotedForItself { node } = ["already voted for " node " (itself)"];
     // The parser of `EntryId` rejects `0@0`, so an empty log needs its own rows.
-    ShorterLog { its: EntryId::ZERO, mine } = ["its log ends at 0@0, mine at " mine];
-    ShorterLog { its, mine } = ["its log ends at " its ", mine at " mine];
+    LogNotUpToDate { candidate_last: EntryId::ZERO, own_last } = ["its log ends at 0@0, mine at " own_last];
+    LogNotUpToDate { candidate_last: its, own_last } = ["its log ends at " its ", mine at " own_last];
     LacksCommittedEntry { candidate_last: EntryId::ZERO, missing } =
         ["its log ends at 0@0, but " missing " is committed"];
     LacksCommittedEntry { candidate_last, missing } =
         ["its log ends at " candidate_last ", but " missing " is committed"];
     OtherDisk {} = ["this node's disk is not the one that the log names"];
     NewDisk { peer } = ["this node's disk is new, " peer " knows another one"];
-    CameBack { term } = ["this node came back in t" term " with a new disk, it votes in later terms only"];
+    ReadmittedInTerm { term } = ["this node came back in t" term " with a new disk, it votes in later terms only"];
 
-    LeaderHas { leader, entry } = ["leader " leader " has " entry " there"];
+    ConflictingEntry { leader, entry } = ["leader " leader " has " entry " there"];
 
-    Refused { at } = [at ": connection refused"];
+    ConnectionRefused { at } = [at ": connection refused"];
     NoSuchName { at } = [at ": its name does not resolve"];
     Closed {} = ["closed by it"];
     Reset {} = ["connection reset by peer"];
@@ -154,14 +154,14 @@ impl Reason {
     /// Returns the time that was left on the voter's election timer.
     pub fn timer_left(&self) -> Option<Duration> {
         match self {
-            Reason::IsAt { timer_left, .. } => *timer_left,
+            Reason::HigherTerm { timer_left, .. } => *timer_left,
             _ => None,
         }
     }
 
     /// Returns whether no process is listening at the peer's address.
     pub fn is_down(&self) -> bool {
-        matches!(self, Reason::Refused { .. } | Reason::NoSuchName { .. })
+        matches!(self, Reason::ConnectionRefused { .. } | Reason::NoSuchName { .. })
     }
 }
 
@@ -178,16 +178,25 @@ mod tests {
             (Reason::NoMajority { since: quiet }, "no majority for 7.041 s"),
             (Reason::PreVotes { votes, size }, "2 of 3 would vote for it"),
             (Reason::Votes { votes, size }, "2 of 3 votes"),
-            (Reason::NoAnswers { quiet }, "no majority has answered for 7.041 s"),
+            (Reason::QuorumLost { quiet }, "no majority has answered for 7.041 s"),
             (Reason::Leads { leader: node, term }, "node_2 leads t4"),
-            (Reason::IsAt { node, term, timer_left: None }, "node_2 is at t4"),
-            (Reason::IsAt { node, term, timer_left: Some(quiet) }, "node_2 is at t4; my own timer had 7.041 s left"),
+            (Reason::HigherTerm { node, term, timer_left: None }, "node_2 is at t4"),
+            (
+                Reason::HigherTerm { node, term, timer_left: Some(quiet) },
+                "node_2 is at t4; my own timer had 7.041 s left",
+            ),
             (Reason::TermIsOver { asked: 3, current: 4 }, "t3 is over, this is t4"),
             (Reason::HeardLeader { leader: node, quiet }, "leader node_2 was heard 7.041 s ago"),
             (Reason::Voted { candidate: node }, "already voted for node_2"),
             (Reason::VotedForItself { node }, "already voted for node_2 (itself)"),
-            (Reason::ShorterLog { its: EntryId::ZERO, mine: entry }, "its log ends at 0@0, mine at 5@3"),
-            (Reason::ShorterLog { its: EntryId::new(3, 1), mine: entry }, "its log ends at 3@1, mine at 5@3"),
+            (
+                Reason::LogNotUpToDate { candidate_last: EntryId::ZERO, own_last: entry },
+                "its log ends at 0@0, mine at 5@3",
+            ),
+            (
+                Reason::LogNotUpToDate { candidate_last: EntryId::new(3, 1), own_last: entry },
+                "its log ends at 3@1, mine at 5@3",
+            ),
             (
                 Reason::LacksCommittedEntry { candidate_last: EntryId::ZERO, missing: entry },
                 "its log ends at 0@0, but 5@3 is committed",
@@ -198,9 +207,12 @@ mod tests {
             ),
             (Reason::OtherDisk, "this node's disk is not the one that the log names"),
             (Reason::NewDisk { peer: node }, "this node's disk is new, node_2 knows another one"),
-            (Reason::CameBack { term }, "this node came back in t4 with a new disk, it votes in later terms only"),
-            (Reason::LeaderHas { leader: node, entry }, "leader node_2 has 5@3 there"),
-            (Reason::Refused { at: Address("[::1]:1234".to_owned()) }, "[::1]:1234: connection refused"),
+            (
+                Reason::ReadmittedInTerm { term },
+                "this node came back in t4 with a new disk, it votes in later terms only",
+            ),
+            (Reason::ConflictingEntry { leader: node, entry }, "leader node_2 has 5@3 there"),
+            (Reason::ConnectionRefused { at: Address("[::1]:1234".to_owned()) }, "[::1]:1234: connection refused"),
             (Reason::NoSuchName { at: Address("node_3:1234".to_owned()) }, "node_3:1234: its name does not resolve"),
             (Reason::Closed, "closed by it"),
             (Reason::Reset, "connection reset by peer"),

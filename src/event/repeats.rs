@@ -1,7 +1,7 @@
 //! Rate limiting for repeated errors. An error is logged once, and then at growing intervals with a count.
 //!
 //! For example, an error that occurs every second is logged at 0 s, at 10 s with the count 10, at 30 s with the count
-//! 20, and so on. In between, it is *suppressed*. A node passes such errors through an [`ErrorLimiter`], along with the
+//! 20, and so on. In between, it is *suppressed*. A node passes such errors through an [`RepeatLimiter`], along with the
 //! current time `now`.
 
 use std::collections::BTreeMap;
@@ -70,11 +70,11 @@ impl ErrorState {
 
 /// A rate limiter for error messages. The caller gives each error a key, and errors with the same key count as repeats.
 #[derive(Clone, Debug, Default)]
-pub struct ErrorLimiter {
+pub struct RepeatLimiter {
     tracked: BTreeMap<String, ErrorState>,
 }
 
-impl ErrorLimiter {
+impl RepeatLimiter {
     /// Records an occurrence of the error `key`. Returns the message to log, or `None` if it is suppressed.
     pub fn report(&mut self, now: Duration, key: &str, text: &str) -> Option<String> {
         let is_full = self.tracked.len() >= MAX_TRACKED_ERRORS;
@@ -139,7 +139,7 @@ mod tests {
 
     #[test]
     fn errors_are_limited_separately_and_old_ones_are_evicted() {
-        let mut complaints = ErrorLimiter::default();
+        let mut complaints = RepeatLimiter::default();
         let mut report = |seconds, key: &str| complaints.report(Duration::from_secs(seconds), key, "x");
         assert_eq!(report(0, "a").as_deref(), Some("x"));
         assert_eq!(report(9, "a"), None);
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn suppressed_errors_are_reported_later() {
-        let mut complaints = ErrorLimiter::default();
+        let mut complaints = RepeatLimiter::default();
         for (seconds, text, logged) in [(0, "x 1", true), (1, "x 2", false), (2, "x 3", false)] {
             assert_eq!(complaints.report(Duration::from_secs(seconds), "x", text).is_some(), logged);
         }

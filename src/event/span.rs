@@ -29,7 +29,7 @@ pub enum EntryText {
     /// A string that is too long to show: its prefix, and its full length in bytes.
     Long { start: String, bytes: usize },
     /// Any other command, formatted in full by [`Command::display_text`], such as `put "a" "cat"`.
-    Words(String),
+    Formatted(String),
     /// A write to the key/value store that is too long to show: its kind, key, number of values, and total size.
     LongWrite { kind: WriteKind, key: Arc<str>, values: usize, bytes: usize },
 }
@@ -40,12 +40,12 @@ pub struct Span {
     pub first: EntryId,
     pub last: EntryId,
     /// The text of the first entry.
-    pub opening: EntryText,
+    pub first_text: EntryText,
     /// The text of the last entry.
-    pub closing: EntryText,
+    pub last_text: EntryText,
     /// The running checksum of the replicated log up to `last` (`types/checksum.rs`). `None` if the span is a single
     /// entry that is shown in full.
-    pub sum: Option<u32>,
+    pub checksum: Option<u32>,
 }
 
 impl EntryText {
@@ -67,7 +67,7 @@ impl EntryText {
                 values: write.values.len(),
                 bytes: write.bytes(),
             },
-            Command::Write { .. } | Command::Readmit { .. } => EntryText::Words(command.display_text()),
+            Command::Write { .. } | Command::Readmit { .. } => EntryText::Formatted(command.display_text()),
         }
     }
 }
@@ -81,13 +81,13 @@ impl Span {
     /// Creates the span from `first` to `last`. `checksum` is the running checksum of the replicated log up to `last`.
     /// It is dropped if the span is a single entry that is shown in full.
     pub fn of(first: &Entry, last: &Entry, checksum: u32) -> Span {
-        let opening = EntryText::of(&first.command);
-        let closing = EntryText::of(&last.command);
+        let first_text = EntryText::of(&first.command);
+        let last_text = EntryText::of(&last.command);
 
         let is_range = first.id != last.id;
-        let is_abbreviated = matches!(opening, EntryText::Long { .. } | EntryText::LongWrite { .. });
+        let is_abbreviated = matches!(first_text, EntryText::Long { .. } | EntryText::LongWrite { .. });
         let sum = if is_range || is_abbreviated { Some(checksum) } else { None };
-        Span { first: first.id, last: last.id, opening, closing, sum }
+        Span { first: first.id, last: last.id, first_text, last_text, checksum: sum }
     }
 }
 
@@ -114,7 +114,7 @@ impl fmt::Display for EntryText {
             EntryText::Noop => f.write_str("no-op"),
             EntryText::Text(text) => f.write_str(&quote(text)),
             EntryText::Long { start, bytes } => write!(f, "{}… {bytes} bytes", quote(start)),
-            EntryText::Words(text) => f.write_str(text),
+            EntryText::Formatted(text) => f.write_str(text),
             EntryText::LongWrite { kind, key, values, bytes } => {
                 write!(f, "{kind} {}… {values} strings {bytes} bytes", quote(key))
             }
@@ -184,10 +184,10 @@ fn parse_write(text: &mut &str) -> Option<EntryText> {
     Some(consumed_words(input, text))
 }
 
-/// Returns the part of `input` that a parser has consumed, as [`EntryText::Words`]. `rest` is the unconsumed part.
+/// Returns the part of `input` that a parser has consumed, as [`EntryText::Formatted`]. `rest` is the unconsumed part.
 fn consumed_words(input: &str, rest: &str) -> EntryText {
     let consumed_len = input.len() - rest.len();
-    EntryText::Words(input[..consumed_len].to_owned())
+    EntryText::Formatted(input[..consumed_len].to_owned())
 }
 
 /// `2@1 "SET 5"`, or `102@3..165@3 64 entries "first" … "last" sum=1f3c09aa`
@@ -200,11 +200,11 @@ impl fmt::Display for Span {
         if self.first != self.last {
             // Formatting must not panic, so this avoids `Span::count`, which overflows if `last` comes before `first`.
             let count = self.last.index.saturating_sub(self.first.index).saturating_add(1);
-            write!(f, "{count} entries {} … ", self.opening)?;
+            write!(f, "{count} entries {} … ", self.first_text)?;
         }
-        write!(f, "{}", self.closing)?;
+        write!(f, "{}", self.last_text)?;
 
-        if let Some(checksum) = self.sum {
+        if let Some(checksum) = self.checksum {
             write!(f, " sum={checksum:08x}")?;
         }
         Ok(())
@@ -220,22 +220,22 @@ impl TemplateField for Span {
         let (first, last): (EntryId, EntryId) = TemplateField::parse_from(text)?;
         consume_literal(text, " ")?;
 
-        let opening;
-        let closing;
+        let first_text;
+        let last_text;
         if first == last {
-            closing = EntryText::parse_from(text)?;
-            opening = closing.clone();
+            last_text = EntryText::parse_from(text)?;
+            first_text = last_text.clone();
         } else {
             // The count is skipped, because it follows from `first` and `last`.
             let _count = u64::parse_from(text)?;
             consume_literal(text, " entries ")?;
-            opening = EntryText::parse_from(text)?;
+            first_text = EntryText::parse_from(text)?;
             consume_literal(text, " … ")?;
-            closing = EntryText::parse_from(text)?;
+            last_text = EntryText::parse_from(text)?;
         }
 
         let has_sum = consume_literal(text, " sum=").is_some();
-        let sum = if has_sum { Some(u32::parse_from(text)?) } else { None };
-        Some(Span { first, last, opening, closing, sum })
+        let checksum = if has_sum { Some(u32::parse_from(text)?) } else { None };
+        Some(Span { first, last, first_text, last_text, checksum })
     }
 }

@@ -5,7 +5,7 @@
 //! node_1 of 3, election timeout 6-10 s, heartbeat every 2 s, log through 5@2 sum=1f3c09aa, disk 9f3a01c2d4e5f607
 //! ```
 //!
-//! `5@2` is the last entry (index 5, term 2), and `sum` is the checksum of the log up to it. `disk` is the random id of
+//! `5@2` is the last entry (index 5, term 2), and `checksum` is the checksum of the log up to it. `disk` is the random id of
 //! the node's data directory.
 //!
 //! The `consume_…` and `parse_from` functions read from the start of a `&mut &str`, and advance it past what they read.
@@ -19,7 +19,7 @@ use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 /// Formats the text of `node`'s START line: the settings, then the contents of the data directory. Absent parts are
 /// omitted. Writes nothing if `kind` is another variant.
 pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } = kind else { return Ok(()) };
+    let EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk } = kind else { return Ok(()) };
 
     write!(f, "{node} of {size}, ")?;
     // `String::write_to` escapes control characters, so that the settings cannot break the line.
@@ -39,7 +39,7 @@ pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter
 
     let has_entries = last.index > 0;
     if has_entries {
-        write!(f, ", log through {last} sum={sum:08x}")?;
+        write!(f, ", log through {last} sum={checksum:08x}")?;
     } else if !*new_disk {
         f.write_str(", empty log")?;
     }
@@ -64,7 +64,7 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     let mut disk = None;
     let mut snapshot = EntryId::ZERO;
     let mut last = EntryId::ZERO;
-    let mut sum = 0;
+    let mut checksum = 0;
 
     // The settings also contain commas, so parse the optional parts from the end, until only the settings remain.
     while let Some((before, part)) = text.rsplit_once(", ") {
@@ -80,7 +80,7 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
         } else if let Some(mut rest) = part.strip_prefix("log through ") {
             last = EntryId::parse_from(&mut rest)?;
             consume_literal(&mut rest, " sum=")?;
-            sum = u32::parse_from(&mut rest)?;
+            checksum = u32::parse_from(&mut rest)?;
         } else if part != "empty log" {
             // This part belongs to the settings.
             break;
@@ -93,5 +93,5 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     if !is_valid_size || snapshot > last {
         return None;
     }
-    Some(EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk })
+    Some(EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk })
 }

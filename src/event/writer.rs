@@ -70,7 +70,7 @@ impl LineWriter {
             millis: event.at.as_millis(),
             term: event.term,
             role: event.role,
-            topic: event.fact.topic(),
+            topic: event.kind.topic(),
         };
         if self.column_values == Some(values) {
             return;

@@ -31,8 +31,8 @@ impl Raft {
         if let Err(why) = self.check_candidate(candidate, last_log, disk) {
             // A node that has voted for this candidate keeps that vote, so it prints no denial.
             if self.voted_for() != Some(candidate) {
-                // `pre: false` marks a real vote, as opposed to a pre-vote (`pre_vote.rs`).
-                self.report(EventKind::Denied { pre: false, to: candidate, why });
+                // `pre_vote: false` marks a real vote, as opposed to a pre-vote (`pre_vote.rs`).
+                self.report(EventKind::VoteDenied { pre_vote: false, to: candidate, why });
             }
             self.send(candidate, Body::RequestVoteReply { granted: false });
             return;
@@ -42,7 +42,7 @@ impl Raft {
         if self.voted_for().is_none() {
             let term = self.current_term();
             self.set_term_and_vote(term, Some(candidate));
-            self.report(EventKind::Granted { pre: false, to: candidate, term });
+            self.report(EventKind::VoteGranted { pre_vote: false, to: candidate, term });
             self.reset_election_timer();
         }
         self.send(candidate, Body::RequestVoteReply { granted: true });
@@ -74,13 +74,13 @@ impl Raft {
         self.check_up_to_date(last_log)
     }
 
-    /// The election restriction (§5.4.1). `ShorterLog` means that the candidate's log is less up-to-date.
+    /// The election restriction (§5.4.1). `LogNotUpToDate` means that the candidate's log is less up-to-date.
     pub(super) fn check_up_to_date(&self, candidate_last: EntryId) -> Result<(), Reason> {
         let own_last = self.log.last();
         if self.config.rules.up_to_date(candidate_last, own_last) {
             Ok(())
         } else {
-            Err(Reason::ShorterLog { its: candidate_last, mine: own_last })
+            Err(Reason::LogNotUpToDate { candidate_last, own_last })
         }
     }
 }
@@ -261,6 +261,6 @@ impl Raft {
         //
         // Extension (`trust.rs`): if the log lacks the id of a known disk, an entry with such ids serves as the no-op.
         let command = self.disks_to_register().unwrap_or(Command::Noop);
-        self.append_internal_entry(command, Source::OpensTerm);
+        self.append_internal_entry(command, Source::NewLeader);
     }
 }

@@ -1,8 +1,8 @@
 //! Builds the lines that the algorithm prints. Nothing in this file affects a decision.
 //!
 //! An `Event` is one line, such as APPEND for a new entry or COMMIT for a committed one. A `Reason` is an explanation
-//! in a line, and a `Span` is a range of entries as a line shows it. A field `pre` is true for a pre-vote, and a field
-//! `sum` is the checksum of the log up to some entry. "The log" is always the replicated log, and a *step* is one call
+//! in a line, and a `Span` is a range of entries as a line shows it. A field `pre_vote` is true for a pre-vote, and a field
+//! `checksum` is the checksum of the log up to some entry. "The log" is always the replicated log, and a *step* is one call
 //! of `Raft::step`.
 
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::types::{EntryId, Index, NodeId, Role};
 
 impl Raft {
     /// Adds a line to the output of this step.
-    pub(super) fn report(&mut self, fact: EventKind) {
-        let event = Event { at: self.now, node: self.config.id, term: self.current_term(), role: self.role(), fact };
+    pub(super) fn report(&mut self, kind: EventKind) {
+        let event = Event { at: self.now, node: self.config.id, term: self.current_term(), role: self.role(), kind };
         self.ready.events.push(event);
     }
 
@@ -28,7 +28,7 @@ impl Raft {
             new_disk: self.config.new_disk,
             snapshot: self.log.base(),
             last,
-            sum: self.log.checksum(last.index),
+            checksum: self.log.checksum(last.index),
             disk: Some(self.config.disk),
         });
     }
@@ -80,7 +80,7 @@ impl Raft {
             Some(deadline) if is_asked_to_vote && !timer_was_reset => Some(deadline.saturating_sub(self.now)),
             _ => None,
         };
-        Reason::IsAt { node: from, term: message.term, timer_left }
+        Reason::HigherTerm { node: from, term: message.term, timer_left }
     }
 
     /// Reports the denial, if the stale `message` asks for a vote or a pre-vote.
@@ -92,7 +92,7 @@ impl Raft {
         };
 
         let why = Reason::TermIsOver { asked: message.term, current: self.current_term() };
-        self.report(EventKind::Denied { pre: is_pre_vote, to: from, why });
+        self.report(EventKind::VoteDenied { pre_vote: is_pre_vote, to: from, why });
     }
 
     pub(super) fn report_vote_reply(&mut self, voter: NodeId, granted: bool) {
@@ -102,15 +102,19 @@ impl Raft {
         let votes = tally.votes();
         let size = self.config.size;
         if granted {
-            self.report(EventKind::Received { pre: is_pre_vote, from: voter, votes, size });
+            self.report(EventKind::VoteReceived { pre_vote: is_pre_vote, from: voter, votes, size });
         } else {
-            self.report(EventKind::Refused { pre: is_pre_vote, by: voter, votes, size });
+            self.report(EventKind::DenialReceived { pre_vote: is_pre_vote, by: voter, votes, size });
         }
     }
 
     /// Reports that the leader's `entry` replaces `first` and all entries after it. Call it before the truncation.
     pub(super) fn report_truncated(&mut self, first: EntryId, leader: NodeId, entry: EntryId) {
-        self.report(EventKind::Truncate { first, last: self.log.last(), why: Reason::LeaderHas { leader, entry } });
+        self.report(EventKind::Truncate {
+            first,
+            last: self.log.last(),
+            why: Reason::ConflictingEntry { leader, entry },
+        });
     }
 
     /// Reports the entries that a follower has newly acknowledged, if any.
@@ -181,7 +185,7 @@ impl Raft {
             return false;
         }
 
-        let (span, next_span) = match (&mut event.fact, &next.fact) {
+        let (span, next_span) = match (&mut event.kind, &next.kind) {
             (EventKind::Commit { span }, EventKind::Commit { span: next_span }) => (span, next_span),
             (EventKind::Append { span, source }, EventKind::Append { span: next_span, source: next_source }) => {
                 if source != next_source {
@@ -195,16 +199,16 @@ impl Raft {
             return false;
         }
 
-        // A merged line shows the log's checksum (`sum`) at its last entry. If this step has truncated that entry, the
+        // A merged line shows the log's checksum (`checksum`) at its last entry. If this step has truncated that entry, the
         // checksum is gone, and the lines stay separate.
         if !self.log.has(next_span.last) {
             return false;
         }
 
         span.last = next_span.last;
-        // `closing` is the text of the span's last entry.
-        span.closing = next_span.closing.clone();
-        span.sum = Some(self.log.checksum(span.last.index));
+        // `last_text` is the text of the span's last entry.
+        span.last_text = next_span.last_text.clone();
+        span.checksum = Some(self.log.checksum(span.last.index));
         true
     }
 

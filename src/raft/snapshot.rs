@@ -12,7 +12,7 @@
 //! | the snapshot is discarded | `on_snapshot_discarded` | 0 bytes stored, so the leader starts again |
 //!
 //! Extension (`divergence.rs`): after a restore from backups, even committed entries can differ between nodes. To
-//! detect that, a snapshot carries the checksum (`sum`) of the leader's log up to its last entry.
+//! detect that, a snapshot carries the checksum (`checksum`) of the leader's log up to its last entry.
 
 use std::sync::Arc;
 
@@ -202,7 +202,7 @@ impl Raft {
 
         // The snapshot gets one line, in place of a COMMIT line for each of its entries.
         self.reporting.reported_commit = last.index;
-        self.report(EventKind::Installed { last, sum: checksum, bytes, from: leader });
+        self.report(EventKind::Installed { last, checksum, bytes, from: leader });
 
         // Extension (`trust.rs`): merges the snapshot's ids with those that this node knows.
         let new_identity = self.config.rules.installed_identity(self.identity(), identity);

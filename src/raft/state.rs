@@ -14,7 +14,7 @@ use super::log::Log;
 use super::progress::Progress;
 use super::ready::{ElectionTimer, HeartbeatTimer, Ready, Refusal, StepOutput};
 use super::rules::Rules;
-use crate::event::repeats::ErrorLimiter;
+use crate::event::repeats::RepeatLimiter;
 use crate::event::{EventKind, PeerState, Reason, StartSettings};
 use crate::policy::{BURST_APPENDS, BurstDetector, COMMIT_DELAY, Window};
 use crate::trust::Trust;
@@ -188,7 +188,7 @@ pub struct ReportState {
     /// The last snapshot whose failed transfer has an ERROR line.
     pub failed_snapshot: Option<SnapshotMeta>,
     /// The rate limiter for errors that repeat.
-    pub repeated_errors: ErrorLimiter,
+    pub repeated_errors: RepeatLimiter,
 }
 
 /// A leader's snapshot that this follower has partly received.
@@ -398,7 +398,7 @@ impl Raft {
         self.state = state;
 
         if old_role == Role::PreCandidate && self.role() == Role::PreCandidate {
-            self.report(EventKind::AskedAgain { why });
+            self.report(EventKind::PreVoteRetried { why });
         } else {
             self.report(EventKind::State { from: old_role, why });
         }

@@ -92,7 +92,7 @@ impl ClientLine {
     fn without_majority(request: &Request, outcome: &str, silence: Duration) -> ClientLine {
         // The key leaves out the time, so that retries count as repeats.
         let about = format!("{} {outcome}", describe(request));
-        let text = format!("{about}: {}", Reason::NoAnswers { quiet: silence });
+        let text = format!("{about}: {}", Reason::QuorumLost { quiet: silence });
         ClientLine { about, text }
     }
 }

@@ -104,7 +104,7 @@ impl Trust {
         // terms. For a node that was never readmitted, this is term 0, in which there is no election.
         let readmit_term = self.identity.last_readmission(self.local.node).term;
         if term <= readmit_term {
-            return Err(Reason::CameBack { term: readmit_term });
+            return Err(Reason::ReadmittedInTerm { term: readmit_term });
         }
         Ok(())
     }

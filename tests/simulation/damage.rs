@@ -167,7 +167,7 @@ impl Damage {
     /// Returns true if the damaged node has restarted before it received all lost entries again.
     fn is_restart_before_repair(&self, violation: &Violation) -> bool {
         let event = &violation.event;
-        let EventKind::Start { disk, last: log_end, .. } = &event.fact else { return false };
+        let EventKind::Start { disk, last: log_end, .. } = &event.kind else { return false };
         let is_damaged_disk = event.node == self.node && *disk == Some(self.disk);
         let is_after_damage = event.term >= self.term;
 
@@ -183,7 +183,7 @@ impl Damage {
 
     /// Returns true if a leader has counted one of the lost entries on the damaged node towards a majority.
     fn is_count_of_lost_entry(&self, event: &Event) -> bool {
-        let EventKind::Replicated { on: counted_node, last, .. } = &event.fact else { return false };
+        let EventKind::Replicated { on: counted_node, last, .. } = &event.kind else { return false };
 
         // The node has acknowledged the lost copy before the damage, and so not in any later term.
         *counted_node == self.node && event.term <= self.term && self.lost_indexes.contains(&last.index)

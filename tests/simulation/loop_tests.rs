@@ -143,7 +143,7 @@ fn batch_sizes(extra_clients: usize) -> Vec<u64> {
     // The events of one batch share a timestamp, so group them by timestamp and add up their entry counts.
     let mut sizes_by_time = BTreeMap::new();
     for event in world.trace.events() {
-        if let EventKind::Append { span, .. } = &event.fact {
+        if let EventKind::Append { span, .. } = &event.kind {
             *sizes_by_time.entry(event.at).or_default() += span.count();
         }
     }
@@ -173,7 +173,7 @@ fn busy_follower_redirects_an_append_within_two_syncs() {
         .expect("the follower logged no redirect");
 
     // The follower logs its new entries once per sync, all with the same timestamp. So distinct timestamps count syncs.
-    let appends = events[..redirect_position].iter().filter(|event| matches!(event.fact, EventKind::Append { .. }));
+    let appends = events[..redirect_position].iter().filter(|event| matches!(event.kind, EventKind::Append { .. }));
     let sync_times: BTreeSet<_> = appends.map(|event| event.at).collect();
     assert_eq!(sync_times.len(), 2);
 }

@@ -7,7 +7,7 @@ use super::{Event, EventKind};
 /// here. All end with a line number and a checksum, which `Display` leaves out anyway.
 pub fn format_as_old_release(event: &Event) -> String {
     let mut event = event.clone();
-    if let EventKind::Start { disk, .. } | EventKind::Peer { disk, .. } = &mut event.fact {
+    if let EventKind::Start { disk, .. } | EventKind::Peer { disk, .. } = &mut event.kind {
         *disk = None;
     }
     format!("{event}\n")

@@ -164,7 +164,7 @@ impl World {
     }
 
     fn check_commit_line(&mut self, node_index: usize, event: &Event) -> CheckResult {
-        let EventKind::Commit { span } = &event.fact else { return Ok(()) };
+        let EventKind::Commit { span } = &event.kind else { return Ok(()) };
         let Some(raft) = self.nodes[node_index].raft() else { return Ok(()) };
         if !self.disks[node_index].is_checkable() {
             return Ok(());
@@ -176,7 +176,7 @@ impl World {
     /// value during a replay: it has already applied the entries of the whole iteration.
     fn track_applied_index(&mut self, node_index: usize, event: &Event) {
         let node = &mut self.nodes[node_index];
-        match &event.fact {
+        match &event.kind {
             // A node prints the COMMIT line just before it applies the entries and replies to the clients. But the
             // entries that it loaded at startup share one line, and applying them can take several iterations.
             EventKind::Commit { span } if node.is_up() => {

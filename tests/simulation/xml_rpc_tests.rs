@@ -26,7 +26,7 @@ fn append(world: &mut World, node: usize, text: &str) {
 }
 
 fn client_lines(world: &World) -> Vec<String> {
-    let events = world.trace.events().filter(|event| matches!(event.fact, EventKind::Client { .. }));
+    let events = world.trace.events().filter(|event| matches!(event.kind, EventKind::Client { .. }));
     events.map(|event| event.to_string()).collect()
 }
 
@@ -36,7 +36,7 @@ fn count_lines(world: &World, part: &str) -> usize {
 
 /// Returns how many nodes have committed the string.
 fn commit_count(world: &World, text: &str) -> usize {
-    let commits = world.trace.events().filter(|event| matches!(event.fact, EventKind::Commit { .. }));
+    let commits = world.trace.events().filter(|event| matches!(event.kind, EventKind::Commit { .. }));
     commits.filter(|event| event.to_string().contains(&format!("\"{text}\""))).count()
 }
 

@@ -1,6 +1,6 @@
 //! Lists the ways to falsify a log line of a three-node cluster, for the test in `falsified_lines.rs`.
 //!
-//! An [`Event`] is a log line in structured form, and its `fact` is what the line reports. A *falsification* makes one
+//! An [`Event`] is a log line in structured form, and its `kind` is what the line reports. A *falsification* makes one
 //! statement of the line wrong, such as the candidate in a line about a granted vote.
 //!
 //! In the example lines below, `5@2` is the entry with index 5 and term 2. A `sum` is a checksum of the Raft log, and
@@ -27,16 +27,16 @@ pub fn falsifications(event: &Event) -> Vec<Falsification> {
 
     // Each function returns nothing for the kinds of line that it does not cover.
     for falsify in [falsify_start, falsify_vote_or_heartbeat, falsify_replication, falsify_snapshot] {
-        for (name, fact) in falsify(event.fact.clone()) {
-            all.push(Falsification { name, event: Event { fact, ..event.clone() } });
+        for (name, kind) in falsify(event.kind.clone()) {
+            all.push(Falsification { name, event: Event { kind, ..event.clone() } });
         }
     }
     all
 }
 
 /// `START node_1 of 3, …, snapshot through 4@2, log through 7@2 sum=1f3c09aa`
-fn falsify_start(fact: EventKind) -> Vec<NamedFact> {
-    let EventKind::Start { size, settings, new_disk, snapshot, last, sum, disk } = fact else { return Vec::new() };
+fn falsify_start(kind: EventKind) -> Vec<NamedFact> {
+    let EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk } = kind else { return Vec::new() };
     // The log can be shortened, or the snapshot extended, only if there is an entry after the snapshot.
     if last.index <= snapshot.index {
         return Vec::new();
@@ -47,25 +47,29 @@ fn falsify_start(fact: EventKind) -> Vec<NamedFact> {
     let later_snapshot = EntryId::new(snapshot.index + 1, last.term);
 
     let wrong_last =
-        EventKind::Start { last: earlier_last, snapshot, sum, size, settings: settings.clone(), new_disk, disk };
-    let wrong_sum = EventKind::Start { sum: !sum, snapshot, last, size, settings: settings.clone(), new_disk, disk };
-    let wrong_snapshot = EventKind::Start { snapshot: later_snapshot, last, sum, size, settings, new_disk, disk };
+        EventKind::Start { last: earlier_last, snapshot, checksum, size, settings: settings.clone(), new_disk, disk };
+    let wrong_sum =
+        EventKind::Start { checksum: !checksum, snapshot, last, size, settings: settings.clone(), new_disk, disk };
+    let wrong_snapshot = EventKind::Start { snapshot: later_snapshot, last, checksum, size, settings, new_disk, disk };
     vec![("last", wrong_last), ("sum", wrong_sum), ("snapshot", wrong_snapshot)]
 }
 
-fn falsify_vote_or_heartbeat(fact: EventKind) -> Vec<NamedFact> {
+fn falsify_vote_or_heartbeat(kind: EventKind) -> Vec<NamedFact> {
     let mut facts = Vec::new();
-    match fact {
-        // `VOTE granted to node_1`. `pre: false` selects real votes, as opposed to the trial votes before an election.
-        EventKind::Granted { pre: false, to: candidate, term } => {
+    match kind {
+        // `VOTE granted to node_1`. `pre_vote: false` selects real votes, as opposed to the trial votes before an election.
+        EventKind::VoteGranted { pre_vote: false, to: candidate, term } => {
             for wrong_node in other_nodes(candidate) {
-                facts.push(("granted to", EventKind::Granted { pre: false, to: wrong_node, term }));
+                facts.push(("granted to", EventKind::VoteGranted { pre_vote: false, to: wrong_node, term }));
             }
         }
         // `VOTE received from node_2: 2 of 3`
-        EventKind::Received { pre: false, from: voter, votes, size } => {
+        EventKind::VoteReceived { pre_vote: false, from: voter, votes, size } => {
             for wrong_node in other_nodes(voter) {
-                facts.push(("received from", EventKind::Received { pre: false, from: wrong_node, votes, size }));
+                facts.push((
+                    "received from",
+                    EventKind::VoteReceived { pre_vote: false, from: wrong_node, votes, size },
+                ));
             }
         }
         // `HEARTBEAT sent to node_2, node_3`
@@ -84,9 +88,9 @@ fn falsify_vote_or_heartbeat(fact: EventKind) -> Vec<NamedFact> {
     facts
 }
 
-fn falsify_replication(fact: EventKind) -> Vec<NamedFact> {
+fn falsify_replication(kind: EventKind) -> Vec<NamedFact> {
     let mut facts = Vec::new();
-    match fact {
+    match kind {
         // `APPEND 2@1 "a" from leader node_1`, or `… from client`
         EventKind::Append { span, source } => {
             for (name, wrong_span) in falsify_span(&span) {
@@ -124,20 +128,20 @@ fn falsify_replication(fact: EventKind) -> Vec<NamedFact> {
     facts
 }
 
-fn falsify_snapshot(fact: EventKind) -> Vec<NamedFact> {
+fn falsify_snapshot(kind: EventKind) -> Vec<NamedFact> {
     let mut facts = Vec::new();
-    match fact {
+    match kind {
         // `SNAPSHOT made through 4@1 sum=842536c7: 320 bytes, 4 entries leave the log`
-        EventKind::Compacted { last, sum, bytes, entries } => {
-            facts.push(("sum", EventKind::Compacted { last, sum: !sum, bytes, entries }));
+        EventKind::Compacted { last, checksum, bytes, entries } => {
+            facts.push(("sum", EventKind::Compacted { last, checksum: !checksum, bytes, entries }));
         }
         // `SNAPSHOT installed through 4@1 sum=842536c7 from leader node_1: 320 bytes`
-        EventKind::Installed { last, sum, bytes, from } => {
-            facts.push(("sum", EventKind::Installed { last, sum: !sum, bytes, from }));
+        EventKind::Installed { last, checksum, bytes, from } => {
+            facts.push(("sum", EventKind::Installed { last, checksum: !checksum, bytes, from }));
             for wrong_node in other_nodes(from) {
-                facts.push(("from", EventKind::Installed { last, sum, bytes, from: wrong_node }));
+                facts.push(("from", EventKind::Installed { last, checksum, bytes, from: wrong_node }));
             }
-            facts.push(("index", EventKind::Installed { last: next_id(last), sum, bytes, from }));
+            facts.push(("index", EventKind::Installed { last: next_id(last), checksum, bytes, from }));
         }
         _ => {}
     }
@@ -145,7 +149,7 @@ fn falsify_snapshot(fact: EventKind) -> Vec<NamedFact> {
 }
 
 /// A *span* is the entries of an APPEND or COMMIT line: `2@1 "a"`, or `2@1..9@1 8 entries "a" … "h" sum=1f3c09aa`. In
-/// the second example, "a" is the `opening` text and "h" the `closing` text.
+/// the second example, "a" is the `first_text` text and "h" the `last_text` text.
 fn falsify_span(span: &Span) -> Vec<(&'static str, Span)> {
     let mut spans = Vec::new();
 
@@ -158,14 +162,14 @@ fn falsify_span(span: &Span) -> Vec<(&'static str, Span)> {
 
     let wrong_text = || EntryText::Text("falsified".into());
     if span.first == span.last {
-        spans.push(("text", Span { opening: wrong_text(), closing: wrong_text(), ..span.clone() }));
+        spans.push(("text", Span { first_text: wrong_text(), last_text: wrong_text(), ..span.clone() }));
     } else {
-        spans.push(("first of range", Span { opening: wrong_text(), ..span.clone() }));
-        spans.push(("last of range", Span { closing: wrong_text(), ..span.clone() }));
+        spans.push(("first of range", Span { first_text: wrong_text(), ..span.clone() }));
+        spans.push(("last of range", Span { last_text: wrong_text(), ..span.clone() }));
     }
 
-    if let Some(sum) = span.sum {
-        spans.push(("sum", Span { sum: Some(!sum), ..span.clone() }));
+    if let Some(sum) = span.checksum {
+        spans.push(("sum", Span { checksum: Some(!sum), ..span.clone() }));
     }
     spans
 }

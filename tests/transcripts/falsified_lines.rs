@@ -221,7 +221,7 @@ fn assert_error_lines_do_not_matter(
 
     let mut with_errors = events[..=index].to_vec();
     for text in error_messages {
-        with_errors.push(Event { fact: EventKind::Error { text: text.clone() }, ..falsified_event.clone() });
+        with_errors.push(Event { kind: EventKind::Error { text: text.clone() }, ..falsified_event.clone() });
     }
     with_errors.extend_from_slice(&events[index + 1..]);
 
@@ -230,7 +230,7 @@ fn assert_error_lines_do_not_matter(
 
 /// Returns a name such as "COMMIT index": the topic of the line, and what was falsified.
 fn change_name(events: &[Event], index: usize, falsification: &Falsification) -> String {
-    let mut name = format!("{} {}", falsification.event.fact.topic(), falsification.name);
+    let mut name = format!("{} {}", falsification.event.kind.topic(), falsification.name);
 
     // If no other line logs this entry, a wrong text is undetectable. Give that case its own name.
     if falsification.name == "text" {
@@ -245,7 +245,7 @@ fn change_name(events: &[Event], index: usize, falsification: &Falsification) ->
 
 /// Returns the last entry of an APPEND or COMMIT line.
 fn last_entry(event: &Event) -> Option<EntryId> {
-    match &event.fact {
+    match &event.kind {
         EventKind::Append { span, .. } | EventKind::Commit { span } => Some(span.last),
         _ => None,
     }
@@ -261,8 +261,8 @@ fn node_kind(events: &[Event], index: usize) -> &'static str {
     }
 
     let earlier_events = || events[..index].iter().filter(|event| event.node == events[index].node);
-    let has_installed_snapshot = earlier_events().any(|event| matches!(event.fact, EventKind::Installed { .. }));
-    let start_count = earlier_events().filter(|event| matches!(event.fact, EventKind::Start { .. })).count();
+    let has_installed_snapshot = earlier_events().any(|event| matches!(event.kind, EventKind::Installed { .. }));
+    let start_count = earlier_events().filter(|event| matches!(event.kind, EventKind::Start { .. })).count();
     if has_installed_snapshot {
         "installed a snapshot"
     } else if start_count > 1 {

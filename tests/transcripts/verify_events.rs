@@ -39,7 +39,7 @@ fn with_peer_lines(events: &[Event]) -> Vec<Event> {
         all_events.push(event.clone());
         last_events.insert(node, event);
 
-        let EventKind::Start { disk: Some(disk), .. } = event.fact else {
+        let EventKind::Start { disk: Some(disk), .. } = event.kind else {
             assert!(disks.contains_key(&node), "a node's first line must be a START line with a disk: {event}");
             continue;
         };
@@ -59,8 +59,8 @@ fn with_peer_lines(events: &[Event]) -> Vec<Event> {
 /// Returns a PEER line with the same time, node, term and role as `last_event`.
 fn connected_event(last_event: &Event, peer: NodeId, peer_disk: DiskId) -> Event {
     let why = Reason::from("simulated".to_owned());
-    let fact = EventKind::Peer { peer, state: PeerState::Connected, why, disk: Some(peer_disk) };
-    Event { fact, ..last_event.clone() }
+    let kind = EventKind::Peer { peer, state: PeerState::Connected, why, disk: Some(peer_disk) };
+    Event { kind, ..last_event.clone() }
 }
 
 /// Formats the events as a node does. Each line ends with a *mark*, which consists of a line number and a checksum.
@@ -70,7 +70,7 @@ fn format_log_output(events: &[Event]) -> String {
     let mut text = String::new();
     for event in events {
         let marker = markers.entry(event.node).or_default();
-        if matches!(event.fact, EventKind::Start { .. }) {
+        if matches!(event.kind, EventKind::Start { .. }) {
             // The line numbers begin again when a node restarts.
             *marker = Marker::default();
         }

@@ -76,7 +76,7 @@ impl Report<'_> {
             summary.push(format!("{line_count} from {} ({start} to {end})", nodes.join(", ")));
         }
 
-        let starts = logs.lines.iter().filter(|line| matches!(line.event.fact, EventKind::Start { .. })).count();
+        let starts = logs.lines.iter().filter(|line| matches!(line.event.kind, EventKind::Start { .. })).count();
         let elections = logs.lines.iter().filter(|line| is_election_win(line)).count();
         summary.push(format!("node starts: {starts}, elections won: {elections}"));
 

@@ -42,28 +42,29 @@ fn find_first_vote_of_highest_term(events: &[&Event]) -> Option<usize> {
 
 /// Returns true if the node starts, or sends or receives a heartbeat.
 fn resets_timer(event: &Event) -> bool {
-    event.fact.is_heartbeat() || matches!(event.fact, EventKind::Start { .. })
+    event.kind.is_heartbeat() || matches!(event.kind, EventKind::Start { .. })
 }
 
 /// Returns true if the node casts a real vote, as opposed to a pre-vote.
 fn is_vote(event: &Event) -> bool {
-    matches!(event.fact, EventKind::VotedForItself { .. } | EventKind::Granted { pre: false, .. })
+    matches!(event.kind, EventKind::VotedForItself { .. } | EventKind::VoteGranted { pre_vote: false, .. })
 }
 
 fn is_election_event(event: &Event) -> bool {
-    match &event.fact {
+    match &event.kind {
         // The node becomes a pre-candidate, a candidate or the leader.
         EventKind::State { .. } => event.role != Role::Follower,
         // The node adopts a new term. Only if a vote request caused that does the line add the time left on the
         // election timer: `t1 -> t2: node_1 is at t2; my own timer had 0.412 s left`.
         EventKind::Term { why: reason, .. } => reason.timer_left().is_some(),
-        fact => fact.topic() == "VOTE",
+        kind => kind.topic() == "VOTE",
     }
 }
 
 /// Returns the term that an election event is about. The line of a pre-vote shows the node's current term, but the
 /// pre-vote is for the next term.
 fn contested_term(event: &Event) -> Term {
-    let is_pre_vote = event.role == Role::PreCandidate || matches!(event.fact, EventKind::Granted { pre: true, .. });
+    let is_pre_vote =
+        event.role == Role::PreCandidate || matches!(event.kind, EventKind::VoteGranted { pre_vote: true, .. });
     if is_pre_vote { event.term + 1 } else { event.term }
 }

@@ -172,7 +172,7 @@ fn truncate(text: &str, width: usize) -> String {
 fn event_text(nodes: &[NodeId], event: &Event) -> String {
     let text = format!("{} {}", join_nodes(nodes), event.short_text());
 
-    match event.fact {
+    match event.kind {
         // Remove "from leader …" to shorten the row. A follower gets all its entries from the leader anyway.
         EventKind::Append { source: Source::Leader(leader), .. } => {
             let source_text = format!(" from leader {leader}");
@@ -194,7 +194,7 @@ fn heartbeats_text(group: &HeartbeatGroup) -> String {
 
     if group.count > 1 {
         // Insert the count after the topic, which is the word HEARTBEAT.
-        let topic = event.fact.topic();
+        let topic = event.kind.topic();
         let topic_with_count = format!("{topic} {} in {},", group.count, format_duration(group.duration));
         text = text.replacen(topic, &topic_with_count, 1);
     }

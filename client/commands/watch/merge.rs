@@ -15,10 +15,10 @@ const MERGE_WINDOW: Duration = Duration::from_secs(1);
 /// Returns whether two nodes have logged the same event at about the same time.
 pub fn can_share_row(earlier: &Event, later: &Event) -> bool {
     // The text of a START event names its node, so two nodes cannot share a START row.
-    if matches!(later.fact, EventKind::Start { .. }) {
+    if matches!(later.kind, EventKind::Start { .. }) {
         return false;
     }
-    have_same_term_and_role(earlier, later) && earlier.fact == later.fact && are_close_in_time(earlier, later)
+    have_same_term_and_role(earlier, later) && earlier.kind == later.kind && are_close_in_time(earlier, later)
 }
 
 /// Returns whether `earlier` is a change to the same term as `term_change`, at about the same time.
@@ -26,7 +26,7 @@ pub fn can_share_row(earlier: &Event, later: &Event) -> bool {
 /// Such events keep their own rows. The caller puts those rows next to each other, so that the votes
 /// that follow them can share a row.
 pub fn is_same_term_change(earlier: &Event, term_change: &Event) -> bool {
-    let is_term_change = matches!(earlier.fact, EventKind::Term { .. });
+    let is_term_change = matches!(earlier.kind, EventKind::Term { .. });
     is_term_change && earlier.term == term_change.term && are_close_in_time(earlier, term_change)
 }
 
@@ -37,7 +37,7 @@ pub fn merge_consecutive(earlier: &Event, later: &Event) -> Option<EventKind> {
         return None;
     }
 
-    match (&earlier.fact, &later.fact) {
+    match (&earlier.kind, &later.kind) {
         (EventKind::Commit { span: earlier_span }, EventKind::Commit { span: later_span }) => {
             let span = join_spans(earlier_span, later_span)?;
             Some(EventKind::Commit { span })
@@ -62,14 +62,14 @@ fn join_spans(earlier: &Span, later: &Span) -> Option<Span> {
         return None;
     }
 
-    // `opening` and `closing` are the texts of the first and the last entry. The checksum `sum` is dropped: it serves
+    // `first_text` and `last_text` are the texts of the first and the last entry. The checksum `checksum` is dropped: it serves
     // `client verify`, and would only lengthen the row.
     Some(Span {
         first: earlier.first,
-        opening: earlier.opening.clone(),
+        first_text: earlier.first_text.clone(),
         last: later.last,
-        closing: later.closing.clone(),
-        sum: None,
+        last_text: later.last_text.clone(),
+        checksum: None,
     })
 }
 

@@ -173,5 +173,5 @@ impl Printer {
 
 fn has_start_line(lines: &[WatchedLine], node: NodeId) -> bool {
     let mut events = lines.iter().filter_map(WatchedLine::event);
-    events.any(|event| event.node == node && matches!(event.fact, EventKind::Start { .. }))
+    events.any(|event| event.node == node && matches!(event.kind, EventKind::Start { .. }))
 }

@@ -132,7 +132,7 @@ fn fetch_oldest_lines(node: NodeId, address: &str) -> Option<Vec<WatchedLine>> {
 }
 
 fn reports_self_restart(event: &Event) -> bool {
-    let EventKind::Fault { text } = &event.fact else { return false };
+    let EventKind::Fault { text } = &event.kind else { return false };
     matches!(Notice::parse(text), Some((Notice::CrashEnded { .. }, _)))
 }
 

@@ -59,10 +59,10 @@ impl RowBuilder {
             self.finish_faults();
         }
 
-        match &event.fact {
+        match &event.kind {
             EventKind::HeartbeatSent { .. } => self.count_heartbeat(event.node, event),
             EventKind::HeartbeatReceived { from: leader } => self.count_heartbeat(*leader, event),
-            fact if is_implied_by_other_rows(fact) => {}
+            kind if is_implied_by_other_rows(kind) => {}
             _ => {
                 self.finish_heartbeats();
                 self.push_event(event);
@@ -132,7 +132,7 @@ impl RowBuilder {
     }
 
     fn push_event(&mut self, event: &Event) {
-        match &event.fact {
+        match &event.kind {
             EventKind::Fault { .. } => self.push_fault(event),
             EventKind::Term { .. } => self.push_term_change(event),
             EventKind::Truncate { first, last, why: reason } => self.push_truncation(event, *first, *last, reason),
@@ -186,7 +186,7 @@ impl RowBuilder {
             && *nodes == [event.node]
             && let Some(merged) = merge_consecutive(row_event, event)
         {
-            row_event.fact = merged;
+            row_event.kind = merged;
             return;
         }
 
@@ -221,14 +221,14 @@ impl RowBuilder {
 }
 
 /// Returns whether the event needs no row, because other rows imply it:
-/// - A candidate always votes for itself. The replies that it receives (`Received`, `Refused`) are shown in the
+/// - A candidate always votes for itself. The replies that it receives (`VoteReceived`, `DenialReceived`) are shown in the
 ///   voters' rows.
 /// - A term change is visible in the node's next row. The exception is a TERM event that also reports the time left on
 ///   the node's election timer, because no other row shows that.
 /// - A new connection to a peer is evident from the peer's later rows.
-fn is_implied_by_other_rows(fact: &EventKind) -> bool {
-    match fact {
-        EventKind::VotedForItself { .. } | EventKind::Received { .. } | EventKind::Refused { .. } => true,
+fn is_implied_by_other_rows(kind: &EventKind) -> bool {
+    match kind {
+        EventKind::VotedForItself { .. } | EventKind::VoteReceived { .. } | EventKind::DenialReceived { .. } => true,
         EventKind::Term { why: reason, .. } => reason.timer_left().is_none(),
         EventKind::Peer { state, .. } => *state == PeerState::Connected,
         _ => false,
@@ -239,7 +239,7 @@ fn is_implied_by_other_rows(fact: &EventKind) -> bool {
 /// they are the same at every start.
 fn abbreviate_start(event: &Event) -> Event {
     let mut copy = event.clone();
-    if let EventKind::Start { settings, disk, .. } = &mut copy.fact {
+    if let EventKind::Start { settings, disk, .. } = &mut copy.kind {
         *settings = StartSettings::Other("…".to_string());
         *disk = None;
     }

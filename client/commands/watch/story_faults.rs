@@ -58,7 +58,7 @@ impl PausedTimers {
         let fault = parse_fault(event);
         let pauses_timers = matches!(fault, Some(Fault::Timer { runs: false }));
         let resumes_timers = matches!(fault, Some(Fault::Timer { runs: true } | Fault::Heal));
-        let is_node_start = matches!(event.fact, EventKind::Start { .. });
+        let is_node_start = matches!(event.kind, EventKind::Start { .. });
 
         if pauses_timers {
             self.nodes.insert(event.node);
@@ -84,6 +84,6 @@ pub fn is_story_fault(event: &Event) -> bool {
 
 /// Parses the fault from the text of a FAULT event, such as `hold 2 3: <description>`. Returns `None` for other events.
 pub fn parse_fault(event: &Event) -> Option<Fault> {
-    let EventKind::Fault { text } = &event.fact else { return None };
+    let EventKind::Fault { text } = &event.kind else { return None };
     Fault::from_log_text(text)
 }

@@ -51,7 +51,7 @@ impl WatchedLine {
     }
 
     pub fn is_heartbeat(&self) -> bool {
-        self.event.as_ref().is_some_and(|event| event.fact.is_heartbeat())
+        self.event.as_ref().is_some_and(|event| event.kind.is_heartbeat())
     }
 
     pub fn remove_mark(&mut self) {

@@ -412,7 +412,7 @@ impl Harness {
 
     fn has_logged_restart(&self, node: NodeId) -> bool {
         let Some(&since) = self.stopped_nodes.get(&node) else { return false };
-        self.lines.has_event(node, since, |event| matches!(event.fact, EventKind::Start { .. }))
+        self.lines.has_event(node, since, |event| matches!(event.kind, EventKind::Start { .. }))
     }
 }
 

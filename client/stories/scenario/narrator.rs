@@ -243,7 +243,7 @@ pub fn truncate_line(line: &WatchedLine) -> String {
 /// Returns true if the line reports a commit or an injected fault. All nodes log such lines with nearly the same text.
 fn is_repetitive(line: &WatchedLine) -> bool {
     let Some(event) = line.event() else { return false };
-    matches!(event.fact, EventKind::Commit { .. } | EventKind::Fault { .. })
+    matches!(event.kind, EventKind::Commit { .. } | EventKind::Fault { .. })
 }
 
 /// Wraps the text to `width` columns, including the `indent` at the start of each line.

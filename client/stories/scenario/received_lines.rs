@@ -1,6 +1,6 @@
 //! Stores the log lines that arrive from the nodes during a scripted test (a *scenario*), and searches them.
 //!
-//! A node's log line is parsed into an [`Event`], whose field `fact` says what has happened. The replies to the
+//! A node's log line is parsed into an [`Event`], whose field `kind` says what has happened. The replies to the
 //! scenario's client requests are stored among the log lines. They have no event.
 
 use std::collections::BTreeMap;
@@ -84,7 +84,7 @@ impl ReceivedLines {
     /// Returns true if there is an event or a client reply in the line `since` or later. Ignores the events that only
     /// confirm an injected fault.
     pub fn has_activity_since(&self, since: LineIndex) -> bool {
-        let is_activity = |event: &Event| !matches!(event.fact, EventKind::Fault { .. });
+        let is_activity = |event: &Event| !matches!(event.kind, EventKind::Fault { .. });
         self.events_since(since).any(is_activity) || self.has_client_reply_since(since)
     }
 

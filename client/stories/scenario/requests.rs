@@ -30,7 +30,7 @@ pub fn send_write(harness: &mut Harness, node: NodeId, instruction: &Instruction
     let since = harness.next_line_index()?;
     send_in_background(harness, node, instruction, request)?;
 
-    let is_append = |event: &Event| matches!(event.fact, EventKind::Append { .. });
+    let is_append = |event: &Event| matches!(event.kind, EventKind::Append { .. });
     harness.wait_until("the node to receive the request", |harness| {
         harness.lines.has_event(node, since, is_append) || harness.lines.has_client_reply_since(since)
     })

@@ -48,7 +48,7 @@ fn trigger_heartbeat(harness: &mut Harness, leader: NodeId, first_new_line: Line
 
     // A leader with no connected peer sends no heartbeat, so this wait needs a deadline.
     let deadline = Instant::now() + harness.heartbeat_interval * 2;
-    let is_heartbeat = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
+    let is_heartbeat = |event: &Event| matches!(event.kind, EventKind::HeartbeatSent { .. });
     while !harness.lines.has_event(leader, first_new_line, is_heartbeat) && Instant::now() < deadline {
         harness.receive_for(POLL_INTERVAL)?;
     }
@@ -70,6 +70,6 @@ fn trigger_election(harness: &mut Harness, node: NodeId, first_new_line: LineInd
 
 /// Returns true if the event's node is not a follower, and the event does more than confirm an injected fault.
 fn shows_election(event: &Event) -> bool {
-    let confirms_fault = matches!(event.fact, EventKind::Fault { .. });
+    let confirms_fault = matches!(event.kind, EventKind::Fault { .. });
     event.role != Role::Follower && !confirms_fault
 }

@@ -62,7 +62,7 @@ impl ConnectError {
     fn from_io(error: &io::Error, address: SocketAddr) -> ConnectError {
         if error.kind() == ErrorKind::ConnectionRefused {
             let at = Address(address.to_string());
-            return ConnectError::unanswered(Reason::Refused { at });
+            return ConnectError::unanswered(Reason::ConnectionRefused { at });
         }
 
         let reason = format!("{address}: {}", describe_error(error));

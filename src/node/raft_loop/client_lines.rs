@@ -7,12 +7,12 @@
 
 use std::time::Duration;
 
-use crate::event::repeats::ErrorLimiter;
+use crate::event::repeats::RepeatLimiter;
 use crate::node::limits::CLIENT_EVENTS_PER_SECOND;
 
 pub struct ClientLineLimiter {
-    /// Suppresses and counts repeats. Despite its name, an `ErrorLimiter` works for any text.
-    repeats: ErrorLimiter,
+    /// Suppresses and counts repeats. Despite its name, an `RepeatLimiter` works for any text.
+    repeats: RepeatLimiter,
     window_start: Duration,
     /// The number of lines that `filter` has let through in this window.
     logged_count: u32,
@@ -22,7 +22,7 @@ pub struct ClientLineLimiter {
 
 impl ClientLineLimiter {
     pub fn new(now: Duration) -> ClientLineLimiter {
-        ClientLineLimiter { repeats: ErrorLimiter::default(), window_start: now, logged_count: 0, excess_count: 0 }
+        ClientLineLimiter { repeats: RepeatLimiter::default(), window_start: now, logged_count: 0, excess_count: 0 }
     }
 
     /// Returns the text to log, or `None` if the line is suppressed. Lines with the same `dedup_key` count as repeats.

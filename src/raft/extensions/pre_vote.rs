@@ -46,8 +46,8 @@ impl Raft {
         self.send(candidate, Body::PreVoteReply { granted: decision.is_ok() });
 
         match decision {
-            Ok(()) => self.report(EventKind::Granted { pre: true, to: candidate, term: next_term }),
-            Err(why) => self.report(EventKind::Denied { pre: true, to: candidate, why }),
+            Ok(()) => self.report(EventKind::VoteGranted { pre_vote: true, to: candidate, term: next_term }),
+            Err(why) => self.report(EventKind::VoteDenied { pre_vote: true, to: candidate, why }),
         }
     }
 
@@ -115,7 +115,7 @@ impl Raft {
         let silence = self.now.saturating_sub(leader.last_majority_contact(self.now));
         match self.config.rules.may_lead_for(silence, self.config.min_election_timeout()) {
             Some(time_left) => self.arm_check_quorum(time_left),
-            None => self.become_follower(None, Reason::NoAnswers { quiet: silence }),
+            None => self.become_follower(None, Reason::QuorumLost { quiet: silence }),
         }
     }
 

@@ -75,7 +75,7 @@ fn step(raft: &mut Raft, input: Input) -> Output {
             Effect::Send(to, message) => messages.push((to, message)),
             Effect::StoreChunk(_) => output.stores_chunk = true,
             Effect::Log(event) => {
-                if let EventKind::Error { text } = event.fact {
+                if let EventKind::Error { text } = event.kind {
                     output.errors.push(text);
                 }
             }

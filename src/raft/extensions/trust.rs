@@ -180,8 +180,8 @@ impl Raft {
         }
 
         if let Some(command) = self.disks_to_register() {
-            // `NamesDisks` labels the entry as a disk registration in the line that the node prints.
-            self.append_internal_entry(command, Source::NamesDisks);
+            // `RegisterDisks` labels the entry as a disk registration in the line that the node prints.
+            self.append_internal_entry(command, Source::RegisterDisks);
         }
     }
 

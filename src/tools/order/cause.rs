@@ -1,7 +1,7 @@
 //! Says which log lines must precede which. merge.rs orders the lines of all nodes accordingly, and the web page draws
 //! arrows between them.
 //!
-//! Each line is an [`Event`], whose field `fact` holds its [`EventKind`]. A line *shows* at most one [`Cause`], and
+//! Each line is an [`Event`], whose field `kind` holds its [`EventKind`]. A line *shows* at most one [`Cause`], and
 //! *needs* any number of causes. A line that shows a cause must precede the lines that need it. For example:
 //!
 //! ```text
@@ -63,19 +63,19 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
     let Event { node, term, role, .. } = *event;
     let next_term = term.saturating_add(1);
 
-    let cause = match &event.fact {
+    let cause = match &event.kind {
         // The node asks for pre-votes, becomes the leader, or reaches a new term. `role` is the role after the event.
         EventKind::State { .. } if role == Role::PreCandidate => Cause::Asks(node, next_term),
         EventKind::State { .. } if role == Role::Leader => Cause::Leads(node, term),
-        EventKind::AskedAgain { .. } => Cause::Asks(node, next_term),
+        EventKind::PreVoteRetried { .. } => Cause::Asks(node, next_term),
         EventKind::VotedForItself { .. } | EventKind::Term { .. } => Cause::IsAt(node, term),
 
         // The node answers a request for its vote, or counts a vote for its own election.
-        EventKind::Granted { pre, to, term: asked_term } => {
-            Cause::Granted { pre: *pre, by: node, to: *to, term: *asked_term }
+        EventKind::VoteGranted { pre_vote, to, term: asked_term } => {
+            Cause::Granted { pre: *pre_vote, by: node, to: *to, term: *asked_term }
         }
-        EventKind::Denied { to, .. } => Cause::Denied { by: node, to: *to },
-        EventKind::Received { pre, .. } => Cause::Elects(node, election_term(term, *pre), *pre),
+        EventKind::VoteDenied { to, .. } => Cause::Denied { by: node, to: *to },
+        EventKind::VoteReceived { pre_vote, .. } => Cause::Elects(node, election_term(term, *pre_vote), *pre_vote),
 
         EventKind::HeartbeatSent { .. } => Cause::Beat(node),
 
@@ -90,7 +90,7 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
         _ => return None,
     };
 
-    let entries = match &event.fact {
+    let entries = match &event.kind {
         EventKind::Append { span, .. } | EventKind::Commit { span } => Some(span.first.index..=span.last.index),
         EventKind::Installed { last, .. } => Some(0..=last.index),
         EventKind::Replicated { first, last, .. } => Some(first.index..=last.index),
@@ -104,15 +104,15 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
     let Event { node, term, role, .. } = *event;
     let only = |cause| vec![CauseRef::without_entries(cause)];
 
-    match &event.fact {
+    match &event.kind {
         // The node changes its role or its term, or truncates its log. The reason `why` names the cause.
         EventKind::State { why, .. } | EventKind::Term { why, .. } | EventKind::Truncate { why, .. } => match why {
             // The node has heard of a peer's term. The peer must have reached that term, or must lead it.
-            Reason::IsAt { node: peer, term: peer_term, .. } => only(Cause::IsAt(*peer, *peer_term)),
+            Reason::HigherTerm { node: peer, term: peer_term, .. } => only(Cause::IsAt(*peer, *peer_term)),
             Reason::Leads { leader, term: leader_term } => only(Cause::Leads(*leader, *leader_term)),
 
             // The leader of the node's current term has sent a conflicting entry.
-            Reason::LeaderHas { leader, .. } => only(Cause::Leads(*leader, term)),
+            Reason::ConflictingEntry { leader, .. } => only(Cause::Leads(*leader, term)),
 
             // The node has a majority, so it must have received pre-votes (`true`) or votes (`false`).
             Reason::PreVotes { .. } => only(Cause::Elects(node, term, true)),
@@ -122,17 +122,17 @@ pub fn needs(event: &Event) -> Vec<CauseRef> {
 
         // A voter grants a pre-vote only after the candidate has asked for it. A denied pre-vote has the same cause,
         // but is left out, because its line does not show the requested term.
-        EventKind::Granted { pre: true, to, term: asked_term } => only(Cause::Asks(*to, *asked_term)),
+        EventKind::VoteGranted { pre_vote: true, to, term: asked_term } => only(Cause::Asks(*to, *asked_term)),
 
         // The request for a real vote has no line. The candidate sends it when it reaches the term, so use that line.
-        EventKind::Granted { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
-        EventKind::Denied { pre: false, to, .. } => only(Cause::IsAt(*to, term)),
+        EventKind::VoteGranted { pre_vote: false, to, .. } => only(Cause::IsAt(*to, term)),
+        EventKind::VoteDenied { pre_vote: false, to, .. } => only(Cause::IsAt(*to, term)),
 
         // The candidate receives an answer only after the voter has decided.
-        EventKind::Received { pre, from, .. } => {
-            only(Cause::Granted { pre: *pre, by: *from, to: node, term: election_term(term, *pre) })
+        EventKind::VoteReceived { pre_vote, from, .. } => {
+            only(Cause::Granted { pre: *pre_vote, by: *from, to: node, term: election_term(term, *pre_vote) })
         }
-        EventKind::Refused { by, .. } => only(Cause::Denied { by: *by, to: node }),
+        EventKind::DenialReceived { by, .. } => only(Cause::Denied { by: *by, to: node }),
 
         // Whatever a follower receives needs an elected leader.
         EventKind::HeartbeatReceived { from } => {

@@ -13,7 +13,7 @@ const MAX_SETBACK_AT_START: Duration = Duration::from_secs(5);
 /// Returns the time of a line, given the time of its node's `previous` line. This is [`time_after`], except that a
 /// START line may be only 5 s before `previous`.
 pub(crate) fn time_of_line(line: &Event, previous: Duration) -> Duration {
-    match line.fact {
+    match line.kind {
         EventKind::Start { .. } => add_days_until(line.at, previous.saturating_sub(MAX_SETBACK_AT_START)),
         _ => time_after(line.at, previous),
     }

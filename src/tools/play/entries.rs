@@ -63,7 +63,7 @@ impl Entries {
 
     /// Updates the known entries from a logged event.
     pub fn learn(&mut self, event: &Event) {
-        match &event.fact {
+        match &event.kind {
             EventKind::Append { span, source } => self.learn_append(event, span, source),
             // The node has started, or has installed a leader's snapshot.
             EventKind::Start { last, .. } | EventKind::Installed { last, .. } => {
@@ -78,20 +78,20 @@ impl Entries {
 
         match source {
             // The line reports a new leader's no-op entry, the first entry of its term.
-            Source::OpensTerm => {
+            Source::NewLeader => {
                 self.entry_before_term.insert(event.term, previous_last.unwrap_or(EntryId::ZERO));
             }
             // The line shows only the texts of its first and last entry, so writes in between get no id. Long strings
             // can have the same abbreviated text, so assign each id only once, and the last id to the latest write.
             Source::Client => {
-                let Span { first, last, opening: first_text, closing: last_text, .. } = span;
+                let Span { first, last, first_text, last_text, .. } = span;
                 self.assign_id(event.node, last_text, *last);
                 if first != last {
                     self.assign_id(event.node, first_text, *first);
                 }
             }
             // Entries that register the nodes' disks, and entries replicated from the leader, are not new writes.
-            Source::NamesDisks | Source::Leader(_) => {}
+            Source::RegisterDisks | Source::Leader(_) => {}
         }
     }
 
@@ -135,7 +135,7 @@ impl Entries {
 
     /// Returns whether the range of entries that `event` reports includes the entry `id`.
     pub fn is_about(&self, event: &Event, id: EntryId) -> bool {
-        let (first_index, last) = match &event.fact {
+        let (first_index, last) = match &event.kind {
             EventKind::Append { span, .. } | EventKind::Commit { span } => (span.first.index, span.last),
             EventKind::Replicated { first, last, .. } | EventKind::Truncate { first, last, .. } => (first.index, *last),
             // A snapshot covers the log from its beginning.
@@ -167,17 +167,17 @@ impl Entries {
 
 /// If `event` appends or commits a single entry, and shows the client's whole command, returns that text.
 fn whole_text_of_single_entry(event: &Event) -> Option<&EntryText> {
-    let span = match &event.fact {
+    let span = match &event.kind {
         EventKind::Append { span, .. } | EventKind::Commit { span } => span,
         _ => return None,
     };
 
-    let Span { first, last, closing: last_text, .. } = span;
+    let Span { first, last, last_text, .. } = span;
     if first == last && shows_whole_command(last_text) { Some(last_text) } else { None }
 }
 
-/// Returns true for an appended string (`Text`) or another command (`Words`) that is shown in full. The remaining cases
+/// Returns true for an appended string (`Text`) or another command (`Formatted`) that is shown in full. The remaining cases
 /// are a no-op, and a long command that is abbreviated.
 fn shows_whole_command(text: &EntryText) -> bool {
-    matches!(text, EntryText::Text(_) | EntryText::Words(_))
+    matches!(text, EntryText::Text(_) | EntryText::Formatted(_))
 }

@@ -261,7 +261,7 @@ impl VirtualCluster {
         let Some(raft) = self.raft(id) else { return };
 
         let kind = EventKind::Fault { text: fault.log_text(&fault.meaning()) };
-        let event = Event { at: self.now, node: id, term: raft.current_term(), role: raft.role(), fact: kind };
+        let event = Event { at: self.now, node: id, term: raft.current_term(), role: raft.role(), kind };
         self.log(event);
     }
 }

@@ -95,7 +95,7 @@ pub(super) fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) 
         TraceItem::Move | TraceItem::Sent { .. } | TraceItem::Delivered { .. } => None,
         TraceItem::Logged(event, log_line) => {
             let marker = markers.entry(event.node).or_default();
-            if matches!(event.fact, EventKind::Start { .. }) {
+            if matches!(event.kind, EventKind::Start { .. }) {
                 // A mark contains a line number, which begins again when the node restarts.
                 *marker = Marker::default();
             }

@@ -131,12 +131,12 @@ impl Traffic {
                     self.messages.insert(id, SentMessage { from, to, message, state, has_effect: false, denial: None });
                 }
                 TraceItem::Delivered { id } => handled_id = Some(id),
-                TraceItem::Logged(Event { fact: EventKind::Denied { why, .. }, .. }, _) => {
+                TraceItem::Logged(Event { kind: EventKind::VoteDenied { why, .. }, .. }, _) => {
                     if let Some(reply) = self.messages.values_mut().next_back() {
                         reply.denial = Some(why);
                     }
                 }
-                TraceItem::Logged(Event { fact: EventKind::State { from: Role::Leader, .. }, .. }, _) => {
+                TraceItem::Logged(Event { kind: EventKind::State { from: Role::Leader, .. }, .. }, _) => {
                     has_stepped_down = true;
                 }
                 TraceItem::Client { request, answer: Some(answer), .. } if has_stepped_down => {

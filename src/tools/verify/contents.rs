@@ -42,7 +42,7 @@ impl Contents {
             }
         }
 
-        let checksum = match span.sum {
+        let checksum = match span.checksum {
             Some(logged_checksum) => logged_checksum,
             None => {
                 let prev_checksum = self.checksum_before(span.first, terms)?;
@@ -94,18 +94,18 @@ impl Contents {
 /// Returns the checksum of a log through `span`, given the checksum of the entries before it. Returns `None` if the
 /// line shows neither the checksum nor all that is needed to compute it.
 pub fn checksum_after(prev_checksum: u32, span: &Span) -> Option<u32> {
-    if span.sum.is_some() {
-        return span.sum;
+    if span.checksum.is_some() {
+        return span.checksum;
     }
 
     // Without a checksum, the span is a single entry.
-    let content = match &span.closing {
+    let content = match &span.last_text {
         EntryText::Noop => Content::Noop,
         EntryText::Text(text) => Content::Text(text),
-        // `Words` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
+        // `Formatted` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
         // The first release did not escape some characters, so with one of them the checksum depends on the release.
-        EntryText::Words(command) if differs_from_legacy_quoting(command) => return None,
-        EntryText::Words(command) => Content::Formatted(command),
+        EntryText::Formatted(command) if differs_from_legacy_quoting(command) => return None,
+        EntryText::Formatted(command) => Content::Formatted(command),
         // The line shows only a part of the text.
         EntryText::Long { .. } | EntryText::LongWrite { .. } => return None,
     };
@@ -114,8 +114,8 @@ pub fn checksum_after(prev_checksum: u32, span: &Span) -> Option<u32> {
 
 /// Returns the text that an APPEND or COMMIT line shows for `entry`, which must be the first or last of its span.
 fn text_of(line: &Event, entry: EntryId) -> Option<&EntryText> {
-    let (EventKind::Append { span, .. } | EventKind::Commit { span }) = &line.fact else { return None };
-    let Span { opening: first_text, closing: last_text, .. } = span;
+    let (EventKind::Append { span, .. } | EventKind::Commit { span }) = &line.kind else { return None };
+    let Span { first_text, last_text, .. } = span;
 
     if entry == span.last { Some(last_text) } else { Some(first_text) }
 }

@@ -48,14 +48,14 @@ impl LeaderState {
         snapshot_index: Option<Index>,
     ) -> Option<Violation> {
         // A new leader with connected peers must send its first heartbeat before it counts copies or commits.
-        let shows_replication = matches!(line.fact, EventKind::Replicated { .. } | EventKind::Commit { .. });
+        let shows_replication = matches!(line.kind, EventKind::Replicated { .. } | EventKind::Commit { .. });
         if shows_replication && self.owes_heartbeat {
             self.owes_heartbeat = false;
             let reason = format!("{} became the leader of term {}, but sent no heartbeat", line.node, line.term);
             return Some(contradiction(Property::Heartbeats, &self.line_to_quote, line, reason));
         }
 
-        match &line.fact {
+        match &line.kind {
             EventKind::HeartbeatSent { to: recipients } => self.check_heartbeat(line, recipients, connected),
             EventKind::Replicated { first, last, on: follower, .. } => {
                 self.check_replicated(line, *follower, *first, *last, snapshot_index)

@@ -66,15 +66,15 @@ impl PrefixChecks {
         let old = self.nodes.get(&line.node).copied().unwrap_or_default();
         let mut new = old;
 
-        match &line.fact {
-            EventKind::Start { snapshot, last, sum: checksum, .. } => {
+        match &line.kind {
+            EventKind::Start { snapshot, last, checksum, .. } => {
                 let log = if last.index == 0 { Prefix::EMPTY } else { Prefix { last: *last, checksum: *checksum } };
                 new.stored = Some(log);
                 new.committed = self.tree.prefix_through(log, snapshot.index);
             }
             EventKind::Append { span, source } => {
                 let parent = parent_of(span, old.stored);
-                if *source == Source::OpensTerm {
+                if *source == Source::NewLeader {
                     self.record_election(line, parent);
                 }
                 new.stored = self.extend(parent, span);
@@ -88,7 +88,7 @@ impl PrefixChecks {
                 new.committed = self.extend(parent, span);
                 self.record_commit(line, parent, new.committed);
             }
-            EventKind::Installed { last, sum: checksum, .. } => {
+            EventKind::Installed { last, checksum, .. } => {
                 let snapshot = Prefix { last: *last, checksum: *checksum };
                 new.stored = self.log_after_install(old.stored, snapshot);
                 new.committed = Some(snapshot);
@@ -103,7 +103,7 @@ impl PrefixChecks {
     /// Returns the prefix that consists of `parent` and `span`, if its checksum is known.
     fn extend(&mut self, parent: Option<Prefix>, span: &Span) -> Option<Prefix> {
         let Some(parent) = parent else {
-            return Some(Prefix { last: span.last, checksum: span.sum? });
+            return Some(Prefix { last: span.last, checksum: span.checksum? });
         };
 
         let prefix = Prefix { last: span.last, checksum: checksum_after(parent.checksum, span)? };

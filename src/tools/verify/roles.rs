@@ -6,20 +6,20 @@ use crate::types::{NodeId, Role};
 
 /// Returns an explanation if a node in the line's role cannot log this line.
 pub fn why_impossible(line: &Event) -> Option<String> {
-    if let EventKind::State { from: old_role, .. } = line.fact
+    if let EventKind::State { from: old_role, .. } = line.kind
         && line.role == Leader
         && old_role != Candidate
     {
         return Some(format!("a {old_role} became leader without an election"));
     }
 
-    if !possible_roles(&line.fact).contains(&line.role) {
-        return Some(format!("a {} cannot log this {} line", line.role, line.fact.topic()));
+    if !possible_roles(&line.kind).contains(&line.role) {
+        return Some(format!("a {} cannot log this {} line", line.role, line.kind.topic()));
     }
     None
 }
 
-/// Returns the roles in which a node can log this kind of event. `pre` tells a pre-vote from a vote.
+/// Returns the roles in which a node can log this kind of event. `pre_vote` tells a pre-vote from a vote.
 fn possible_roles(kind: &EventKind) -> &'static [Role] {
     match kind {
         EventKind::Start { .. } => &[Follower],
@@ -32,15 +32,19 @@ fn possible_roles(kind: &EventKind) -> &'static [Role] {
         // The sending side of replication.
         EventKind::HeartbeatSent { .. } | EventKind::Append { .. } | EventKind::Replicated { .. } => &[Leader],
 
-        // A node that asks for votes logs each yes as `Received`, and each no as `Refused`.
+        // A node that asks for votes logs each yes as `VoteReceived`, and each no as `DenialReceived`.
         EventKind::VotedForItself { .. } => &[Candidate],
-        EventKind::Received { pre: false, .. } | EventKind::Refused { pre: false, .. } => &[Candidate],
-        EventKind::Received { pre: true, .. } | EventKind::Refused { pre: true, .. } => &[PreCandidate],
+        EventKind::VoteReceived { pre_vote: false, .. } | EventKind::DenialReceived { pre_vote: false, .. } => {
+            &[Candidate]
+        }
+        EventKind::VoteReceived { pre_vote: true, .. } | EventKind::DenialReceived { pre_vote: true, .. } => {
+            &[PreCandidate]
+        }
         // Another round of pre-votes.
-        EventKind::AskedAgain { .. } => &[PreCandidate],
+        EventKind::PreVoteRetried { .. } => &[PreCandidate],
 
         // The voter's side.
-        EventKind::Granted { pre: false, .. } => &[Follower, PreCandidate],
+        EventKind::VoteGranted { pre_vote: false, .. } => &[Follower, PreCandidate],
 
         _ => &[Follower, PreCandidate, Candidate, Leader],
     }
@@ -52,7 +56,7 @@ pub fn named_leader(kind: &EventKind) -> Option<NodeId> {
         EventKind::HeartbeatReceived { from } | EventKind::Installed { from, .. } => Some(*from),
         EventKind::Append { source: Source::Leader(leader), .. } => Some(*leader),
         EventKind::State { why: reason, .. }
-        | EventKind::Denied { why: reason, .. }
+        | EventKind::VoteDenied { why: reason, .. }
         | EventKind::Truncate { why: reason, .. } => leader_in_reason(reason),
         _ => None,
     }
@@ -63,7 +67,7 @@ fn leader_in_reason(reason: &Reason) -> Option<NodeId> {
     match reason {
         Reason::Leads { leader, .. } => Some(*leader),
         Reason::HeardLeader { leader, .. } => Some(*leader),
-        Reason::LeaderHas { leader, .. } => Some(*leader),
+        Reason::ConflictingEntry { leader, .. } => Some(*leader),
         _ => None,
     }
 }

@@ -242,7 +242,7 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     cluster.flush_log_lines();
     let events: Vec<_> = cluster.all_events().into_iter().filter(|event| event.term == term).collect();
     assert_eq!(
-        events.iter().filter(|event| matches!(event.fact, EventKind::VotedForItself { .. })).count(),
+        events.iter().filter(|event| matches!(event.kind, EventKind::VotedForItself { .. })).count(),
         2,
         "{stdout}"
     );
@@ -264,7 +264,7 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
 
 fn assert_few_faults_and_no_restart(cluster: &TestCluster) {
     cluster.flush_log_lines();
-    let count = |topic: &str| cluster.all_events().iter().filter(|event| event.fact.topic() == topic).count();
+    let count = |topic: &str| cluster.all_events().iter().filter(|event| event.kind.topic() == topic).count();
     assert_eq!(count("START"), cluster.size(), "{}", cluster.recent_output());
     // Allow one FAULT line from `TestCluster::start_first_election`, and 25 from the `split-vote` command.
     assert!(count("FAULT") <= 1 + 25, "{}", cluster.recent_output());

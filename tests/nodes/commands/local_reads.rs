@@ -63,7 +63,7 @@ fn check_lone_node_serves_data(settings: &[(&str, &str)]) {
     assert_eq!(status_after.snapshot, status_before.snapshot);
     cluster.flush_log_lines();
     assert!(
-        !cluster.events(2)[old_event_count..].iter().any(|event| matches!(event.fact, EventKind::Commit { .. })),
+        !cluster.events(2)[old_event_count..].iter().any(|event| matches!(event.kind, EventKind::Commit { .. })),
         "{}",
         cluster.recent_output()
     );

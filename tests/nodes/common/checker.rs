@@ -1,7 +1,7 @@
 //! Checks the log output of a test cluster. Every line must parse as an event, and the events must not violate Raft's
 //! safety properties.
 //!
-//! An *event* is a parsed line of a node's output. Its field `fact` says what has happened. An [`Audit`] reads the
+//! An *event* is a parsed line of a node's output. Its field `kind` says what has happened. An [`Audit`] reads the
 //! events of all nodes, and reports the violations.
 
 use std::sync::Arc;
@@ -120,7 +120,7 @@ fn with_sort_times(events: Vec<Event>) -> Vec<(Duration, Event)> {
 /// Returns true if the node logs a response to a client that is impossible in its role: only a follower redirects
 /// clients, and a leader never reports that no leader is known. [`Audit`] checks the role for all other kinds of event.
 fn contradicts_its_role(event: &Event) -> bool {
-    let EventKind::Client { text } = &event.fact else { return false };
+    let EventKind::Client { text } = &event.kind else { return false };
     let is_redirect = text.contains(" redirected to node_");
     let knows_no_leader = text.contains(" refused: no leader is known");
     (is_redirect && event.role != Role::Follower) || (knows_no_leader && event.role == Role::Leader)
@@ -128,6 +128,6 @@ fn contradicts_its_role(event: &Event) -> bool {
 
 /// Returns true if the event is a node's transition to leader.
 pub fn is_election_win(event: &Event) -> bool {
-    let is_role_change = matches!(event.fact, EventKind::State { .. });
+    let is_role_change = matches!(event.kind, EventKind::State { .. });
     is_role_change && event.role == Role::Leader
 }

@@ -61,14 +61,14 @@ fn stop_and_count_skipped(mut watch: KillOnDrop) -> usize {
 /// COMMIT line. Merged lines are ignored.
 fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
     ["APPEND", "COMMIT"].map(|topic| {
-        let item_number = |event: &Event| match &event.fact {
-            EventKind::Append { span, .. } | EventKind::Commit { span } if span.count() == 1 => match &span.closing {
+        let item_number = |event: &Event| match &event.kind {
+            EventKind::Append { span, .. } | EventKind::Commit { span } if span.count() == 1 => match &span.last_text {
                 EntryText::Text(text) => text.strip_prefix("item")?.parse().ok(),
                 _ => None,
             },
             _ => None,
         };
-        events.iter().filter(|event| event.fact.topic() == topic).filter_map(item_number).collect()
+        events.iter().filter(|event| event.kind.topic() == topic).filter_map(item_number).collect()
     })
 }
 
@@ -182,7 +182,7 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     };
     let [appended, committed] = items_with_own_line(before_lag);
     assert!(committed.len() >= 50_000 && appended.iter().copied().eq(0..appended.len()), "{}", appended.len());
-    assert!(during_lag.iter().any(|event| matches!(&event.fact, EventKind::Append { span, .. } if span.count() > 1)));
+    assert!(during_lag.iter().any(|event| matches!(&event.kind, EventKind::Append { span, .. } if span.count() > 1)));
     assert!(items_with_own_line(after_lag).iter().all(|items| items.iter().copied().eq(ITEM_COUNT..ITEM_COUNT + 500)));
     let mut logs = LogReader::new();
     logs.read("the pipe", text.as_bytes()).unwrap();

@@ -75,7 +75,7 @@ fn snapshot_write_amplification_is_bounded() {
     }
     let snapshot_sizes = |cluster: &TestCluster| -> Vec<u64> {
         let events = cluster.events(1).into_iter();
-        let bytes = events.map(|event| if let EventKind::Compacted { bytes, .. } = event.fact { bytes } else { 0 });
+        let bytes = events.map(|event| if let EventKind::Compacted { bytes, .. } = event.kind { bytes } else { 0 });
         bytes.filter(|bytes| *bytes > 0).collect()
     };
     let sizes = cluster
@@ -212,7 +212,7 @@ fn idle_cluster_sends_only_heartbeats_and_replies() {
     cluster.wait_for_equal_logs();
     cluster.flush_log_lines();
     let heartbeat_times = |node| -> Vec<Duration> {
-        let heartbeats = cluster.events(node).into_iter().filter(|event| event.fact.is_heartbeat());
+        let heartbeats = cluster.events(node).into_iter().filter(|event| event.kind.is_heartbeat());
         heartbeats.map(|event| event.at).collect()
     };
     let logged_heartbeats = || [1, 2, 3].map(|node| heartbeat_times(node).len());
@@ -259,7 +259,7 @@ fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
     let before = status(&cluster, leader);
     for _ in 0..RESTARTS {
         let heartbeats = |cluster: &TestCluster| {
-            cluster.count_events(follower, |event| matches!(event.fact, EventKind::HeartbeatReceived { .. }))
+            cluster.count_events(follower, |event| matches!(event.kind, EventKind::HeartbeatReceived { .. }))
         };
         cluster.kill(follower);
         let old_count = heartbeats(&cluster);
@@ -271,7 +271,7 @@ fn restarting_follower_costs_leader_few_messages_and_no_syncs() {
     let after = status(&cluster, leader);
     cluster.flush_log_lines();
     let logged_heartbeats =
-        cluster.count_events(leader, |event| matches!(event.fact, EventKind::HeartbeatSent { .. })) as u64;
+        cluster.count_events(leader, |event| matches!(event.kind, EventKind::HeartbeatSent { .. })) as u64;
     println!("{} messages, {logged_heartbeats} heartbeats, {RESTARTS} reconnects", after.sent);
     assert!(
         after.sent <= 2 * (logged_heartbeats + 1) + 6 * RESTARTS + 20,

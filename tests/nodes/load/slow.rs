@@ -166,7 +166,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     assert!(logs.holes.is_empty(), "leader {leader}: {:?}", logs.holes);
     for node in 1..=3 {
         let lines = logs.lines.iter().filter(|line| line.event.node == NodeId(node));
-        let commit_index = lines.fold(0, |commit_index, line| match &line.event.fact {
+        let commit_index = lines.fold(0, |commit_index, line| match &line.event.kind {
             EventKind::Commit { span } => {
                 assert_eq!(span.first.index, commit_index + 1, "node_{node}, leader {leader}: {}", line.event);
                 span.last.index

@@ -83,7 +83,7 @@ fn voter_logs_remaining_time_of_its_election_timer() {
     for voter in cluster.other_nodes(leader) {
         cluster.wait_for_log_lines(voter, " TERM ", 1);
         let events = cluster.events(voter);
-        let is_term_change = |event: &&Event| matches!(event.fact, EventKind::Term { .. });
+        let is_term_change = |event: &&Event| matches!(event.kind, EventKind::Term { .. });
         let (start_event, term_event) = (&events[0], events.iter().find(is_term_change).unwrap());
         let text = term_event.text().to_string();
         let remaining = text.strip_prefix(&format!("t0 -> t1: node_{leader} is at t1; my own timer had "));
@@ -128,14 +128,14 @@ fn logged_time_since_last_heartbeat_matches_timestamps() {
     cluster.kill(leader);
     cluster.wait_for_log_lines(follower, " lost: ", 1);
     cluster.inject_fault(follower, "timeout").unwrap();
-    let is_timeout = |event: &Event| matches!(event.fact, EventKind::State { why: Reason::NoHeartbeat { .. }, .. });
+    let is_timeout = |event: &Event| matches!(event.kind, EventKind::State { why: Reason::NoHeartbeat { .. }, .. });
     let events = cluster.wait_until("the timeout is logged", || {
         let events = cluster.events(follower);
         let timeout = events.iter().rposition(|event| is_timeout(event) && event.term > 0)?;
         Some(events[..=timeout].to_vec())
     });
     let [earlier_events @ .., timeout] = &events[..] else { panic!() };
-    let last_heartbeat = earlier_events.iter().rfind(|event| event.fact.is_heartbeat()).unwrap();
+    let last_heartbeat = earlier_events.iter().rfind(|event| event.kind.is_heartbeat()).unwrap();
     // Compute the difference modulo one day, because timestamps wrap at midnight.
     let millis = (timeout.at + Duration::from_secs(86_400) - last_heartbeat.at).as_millis() % 86_400_000;
     let expected = format!("no heartbeat for {}.{:03} s", millis / 1000, millis % 1000);

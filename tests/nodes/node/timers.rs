@@ -37,13 +37,13 @@ fn intervals(cluster: &TestCluster, node: usize, count: usize, predicate: fn(&Ev
 fn default_timers_are_those_of_the_assignment() {
     let (without_leader, with_leader) = (start_with_default_timers(), start_with_default_timers());
     with_leader.start_first_election();
-    let is_heartbeat = |event: &Event| matches!(event.fact, EventKind::HeartbeatSent { .. });
+    let is_heartbeat = |event: &Event| matches!(event.kind, EventKind::HeartbeatSent { .. });
     let mut heartbeats = intervals(&with_leader, with_leader.wait_for_leader(), 3, is_heartbeat);
     heartbeats.sort();
     assert!((1500..=2500).contains(&heartbeats[1]), "the median interval is not 2 s: {heartbeats:?} ms");
 
     let shortest = without_leader.wait_until("an election timer has fired", || {
-        let timeouts = without_leader.all_events().into_iter().filter_map(|event| match event.fact {
+        let timeouts = without_leader.all_events().into_iter().filter_map(|event| match event.kind {
             EventKind::State { why: Reason::NoHeartbeat { quiet }, .. } => Some(quiet.as_millis()),
             _ => None,
         });
@@ -66,7 +66,7 @@ fn election_timeouts_are_random_within_their_range() {
         cluster.start_node(1);
         cluster
     });
-    let is_timeout = |event: &Event| matches!(event.fact, EventKind::AskedAgain { .. });
+    let is_timeout = |event: &Event| matches!(event.kind, EventKind::PreVoteRetried { .. });
     let [first, second] = clusters.each_ref().map(|cluster| intervals(cluster, 1, 12, is_timeout));
     for timeouts in [&first, &second] {
         let (shortest, longest) = (timeouts.iter().min().unwrap(), timeouts.iter().max().unwrap());

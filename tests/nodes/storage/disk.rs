@@ -153,7 +153,7 @@ fn torn_tail_is_truncated_but_corruption_prevents_start() {
     assert_eq!(cluster.wait_for_equal_logs().len(), 11);
     cluster.flush_log_lines();
     assert_eq!(
-        cluster.count_events(1, |event| matches!(event.fact, EventKind::Disk { .. })),
+        cluster.count_events(1, |event| matches!(event.kind, EventKind::Disk { .. })),
         2,
         "{}",
         cluster.recent_output()

@@ -121,7 +121,7 @@ fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lag
     assert_eq!(cluster.leaders_by_term(), old_leaders, "{}", cluster.recent_output());
     let mut errors = Vec::new();
     for event in cluster.events(damaged).split_off(old_event_count) {
-        match event.fact {
+        match event.kind {
             EventKind::State { .. } => cluster.fail(&format!("the damaged node changed its role: {event}")),
             EventKind::Error { text } => errors.push(text),
             _ => {}

@@ -19,7 +19,7 @@ const INJECTED_ERROR_MARK: &str = ": simulated;";
 
 impl Checker {
     pub fn check_and_record_event(&mut self, event: &Event) -> CheckResult {
-        match &event.fact {
+        match &event.kind {
             EventKind::Replicated { last, on: follower, .. } if self.is_white_box() => {
                 self.check_replicated_line(event, *last, *follower)?;
             }

@@ -70,8 +70,8 @@ fn intact_lines_are_read_as_printed() {
         let mut events = vec![START.parse::<Event>().unwrap()];
         for second in 1..50 {
             let at = events[0].at + Duration::from_secs(second);
-            let fact = random_event_kind(&mut rng);
-            events.push(Event { at, node: NodeId(1), term: 1, role: Role::Follower, fact });
+            let kind = random_event_kind(&mut rng);
+            events.push(Event { at, node: NodeId(1), term: 1, role: Role::Follower, kind });
         }
 
         let marked = with_marks(&events);
@@ -100,8 +100,8 @@ fn typographic_quotes_do_not_damage_the_lines_of_another_process() {
         let mut events = vec![START.parse::<Event>().unwrap()];
         events[0].at += Duration::from_secs(process);
         for number in 0..30 {
-            let fact = EventKind::Client { text: format!("append \"it’s {number}\" {}", NotLeader::NoLeader) };
-            events.push(Event { fact, ..events[0] });
+            let kind = EventKind::Client { text: format!("append \"it’s {number}\" {}", NotLeader::NoLeader) };
+            events.push(Event { kind, ..events[0] });
         }
         lines.extend(with_marks(&events));
     }

@@ -164,7 +164,7 @@ fn max_commit_before_each_line(lines: &[LogLine]) -> Vec<Index> {
 /// 2. To "restart" the node, it crashes the stand-in. The next process joins the cluster.
 fn imitates_stopped_node(lines: &[LogLine], process: &Process) -> bool {
     // The kind of fault is not checked: a FAULT line directly before the node's next start is taken as a crash.
-    let ends_with_injected_fault = matches!(lines[process.last_position].event.fact, EventKind::Fault { .. });
+    let ends_with_injected_fault = matches!(lines[process.last_position].event.kind, EventKind::Fault { .. });
     let has_crashed = ends_with_injected_fault && process.next_start_position.is_some();
     has_crashed && !process.has_joined_cluster(lines)
 }
@@ -192,7 +192,7 @@ fn was_stopped_early(lines: &[LogLine], process: &Process) -> bool {
         return false;
     };
 
-    let ends_with_own_error = matches!(lines[process.last_position].event.fact, EventKind::Error { .. });
+    let ends_with_own_error = matches!(lines[process.last_position].event.kind, EventKind::Error { .. });
     let was_stopped = !ends_with_own_error && has_ended(lines, process, election_timeout);
 
     // One election timeout is enough time, because a leader sends heartbeats more often than that.
@@ -209,7 +209,7 @@ fn has_ended(lines: &[LogLine], process: &Process, max_silence: Duration) -> boo
 
 /// Returns the upper limit of the node's election timeout, if `event` is a START event that shows it.
 fn max_election_timeout(event: &Event) -> Option<Duration> {
-    let EventKind::Start { settings, .. } = &event.fact else { return None };
+    let EventKind::Start { settings, .. } = &event.kind else { return None };
     let StartSettings::Known { election_timeout: (_, max_timeout), .. } = settings else { return None };
     Some(*max_timeout)
 }

@@ -32,7 +32,7 @@ fn find_commit_of_client_entry(lines: &[LogLine], start: usize) -> Option<usize>
     let mut first_client_index_by_term = BTreeMap::new();
 
     for (position, line) in lines.iter().enumerate().skip(start) {
-        if let EventKind::Append { span, source: Source::Client } = &line.event.fact {
+        if let EventKind::Append { span, source: Source::Client } = &line.event.kind {
             first_client_index_by_term.entry(span.first.term).or_insert(span.first.index);
         }
 

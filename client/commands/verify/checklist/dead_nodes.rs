@@ -35,7 +35,7 @@ pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observati
             continue;
         }
 
-        if let EventKind::Start { disk: Some(disk), .. } = lines[restart].event.fact
+        if let EventKind::Start { disk: Some(disk), .. } = lines[restart].event.kind
             && rejected_disks.contains(&disk)
         {
             reason = format!("{} restarted with an empty disk, and was not readmitted", process.node);
@@ -53,14 +53,14 @@ pub fn find_dead_follower(lines: &[LogLine], processes: &[Process]) -> Observati
 fn find_rejected_disks(lines: &[LogLine], processes: &[Process]) -> BTreeSet<DiskId> {
     let mut disks = BTreeSet::new();
     for process in processes.iter().filter(|process| process.is_restart) {
-        if let EventKind::Start { new_disk: true, disk: Some(disk), .. } = lines[process.first_position].event.fact {
+        if let EventKind::Start { new_disk: true, disk: Some(disk), .. } = lines[process.first_position].event.kind {
             disks.insert(disk);
         }
     }
 
     for line in lines {
         // A PEER line shows the peer's disk only if the node accepts it.
-        if let EventKind::Readmitted { disk, .. } | EventKind::Peer { disk: Some(disk), .. } = line.event.fact {
+        if let EventKind::Readmitted { disk, .. } | EventKind::Peer { disk: Some(disk), .. } = line.event.kind {
             disks.remove(&disk);
         }
     }

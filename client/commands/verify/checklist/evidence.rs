@@ -20,7 +20,7 @@ pub fn not_seen(reason: &str) -> Observation {
 
 /// Returns true for a line like `node_1 t1 LEADER STATE candidate -> leader: 2 of 3 votes`.
 pub fn is_election_win(line: &LogLine) -> bool {
-    line.event.role == Role::Leader && matches!(line.event.fact, EventKind::State { .. })
+    line.event.role == Role::Leader && matches!(line.event.kind, EventKind::State { .. })
 }
 
 /// Returns the node's commit index, if the line shows it.
@@ -31,7 +31,7 @@ pub fn commit_index(line: &LogLine) -> Option<Index> {
 /// Returns the committed entries that the line names, in order. A snapshot contains only committed entries, so a line
 /// about installing a snapshot, or about starting with one, names one too.
 pub fn committed_entries(line: &LogLine) -> Vec<EntryId> {
-    match &line.event.fact {
+    match &line.event.kind {
         EventKind::Commit { span } => vec![span.first, span.last],
         EventKind::Installed { last, .. } => vec![*last],
         EventKind::Start { snapshot, .. } => vec![*snapshot],

@@ -74,7 +74,7 @@ impl Process {
 }
 
 fn leads_or_follows(event: &Event) -> bool {
-    match event.fact {
+    match event.kind {
         // `Installed` means that the node has installed a leader's snapshot.
         EventKind::HeartbeatReceived { .. } | EventKind::Installed { .. } | EventKind::Append { .. } => true,
         _ => event.role == Role::Leader,

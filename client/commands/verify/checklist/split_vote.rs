@@ -43,7 +43,7 @@ fn find_rivals(logs: &Logs) -> Option<Rivals> {
 
     for (position, line) in logs.lines.iter().enumerate() {
         let event = &line.event;
-        let becomes_candidate = event.role == Role::Candidate && matches!(event.fact, EventKind::State { .. });
+        let becomes_candidate = event.role == Role::Candidate && matches!(event.kind, EventKind::State { .. });
         if !becomes_candidate || decided_terms.contains(&event.term) {
             continue;
         }
@@ -66,14 +66,14 @@ fn decided_terms(logs: &Logs) -> BTreeSet<Term> {
     let mut terms = BTreeSet::new();
 
     for LogLine { event, .. } in &logs.lines {
-        let term_has_leader = event.role == Role::Leader || matches!(event.fact, EventKind::HeartbeatReceived { .. });
+        let term_has_leader = event.role == Role::Leader || matches!(event.kind, EventKind::HeartbeatReceived { .. });
         if term_has_leader {
             terms.insert(event.term);
             continue;
         }
 
         // Count the granted votes, but not the pre-votes.
-        let EventKind::Granted { pre: false, to: candidate, .. } = event.fact else { continue };
+        let EventKind::VoteGranted { pre_vote: false, to: candidate, .. } = event.kind else { continue };
         let voters = voters_by_candidacy.entry((event.term, candidate)).or_default();
         voters.insert(event.node);
         // A candidate always votes for itself.

@@ -77,7 +77,7 @@ impl<'a> Pattern<'a> {
     /// Returns whether all words match `line`.
     pub fn matches(&self, line: &OutputLine) -> bool {
         if let Some(event) = line.event
-            && !self.accepts_kind(&event.fact)
+            && !self.accepts_kind(&event.kind)
         {
             return false;
         }
@@ -147,12 +147,12 @@ impl<'a> Pattern<'a> {
 /// Returns true for the VOTE lines that say `pre-vote`. A pre-vote is a trial vote before a node increases its term.
 fn is_about_pre_vote(kind: &EventKind) -> bool {
     match kind {
-        EventKind::Granted { pre: is_pre_vote, .. }
-        | EventKind::Denied { pre: is_pre_vote, .. }
-        | EventKind::Received { pre: is_pre_vote, .. }
-        | EventKind::Refused { pre: is_pre_vote, .. } => *is_pre_vote,
+        EventKind::VoteGranted { pre_vote: is_pre_vote, .. }
+        | EventKind::VoteDenied { pre_vote: is_pre_vote, .. }
+        | EventKind::VoteReceived { pre_vote: is_pre_vote, .. }
+        | EventKind::DenialReceived { pre_vote: is_pre_vote, .. } => *is_pre_vote,
         // The node starts another round of pre-votes.
-        EventKind::AskedAgain { .. } => true,
+        EventKind::PreVoteRetried { .. } => true,
         _ => false,
     }
 }

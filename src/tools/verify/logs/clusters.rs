@@ -55,7 +55,7 @@ impl Clusters {
 
     /// Links `process` to the disk mentioned in `line`, if any.
     pub fn observe(&mut self, process: usize, line: &Event) {
-        let disk = match line.fact {
+        let disk = match line.kind {
             EventKind::Start { disk: Some(disk), .. } | EventKind::Peer { disk: Some(disk), .. } => disk,
             _ => return,
         };
@@ -139,5 +139,5 @@ fn link_unmarked_processes(processes: &[ProcessLines], sets: &mut UnionFind) {
 
 fn starts_with_new_disk(process: &ProcessLines) -> bool {
     let Some(first_line) = process.lines.first() else { return false };
-    matches!(first_line.event.fact, EventKind::Start { new_disk: true, .. })
+    matches!(first_line.event.kind, EventKind::Start { new_disk: true, .. })
 }

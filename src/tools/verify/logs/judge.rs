@@ -132,7 +132,7 @@ fn audit_line(audit: &mut Audit, line: &LogLine, scope: Scope) -> Vec<Violation>
 
     // `is_first` marks the first available line of a process. The audit notices a new process by itself only if it
     // sees START.
-    let sees_start_line = is_in_scope && matches!(line.event.fact, EventKind::Start { .. });
+    let sees_start_line = is_in_scope && matches!(line.event.kind, EventKind::Start { .. });
     if line.is_first && !sees_start_line {
         audit.end_process(node);
     } else if line.after_hole {

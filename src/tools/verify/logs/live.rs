@@ -140,7 +140,7 @@ impl LiveChecker {
         }
 
         // An audit notices a new process by itself only if it sees the START line.
-        let is_start_line_missing = is_new_process && !matches!(event.fact, EventKind::Start { .. });
+        let is_start_line_missing = is_new_process && !matches!(event.kind, EventKind::Start { .. });
         let are_lines_missing = mark.number > process.last_number + 1;
         for audit in [&mut self.audit, &mut self.next_audit] {
             if is_start_line_missing {

@@ -192,16 +192,16 @@ fn hash_table_slots(len: usize) -> usize {
 /// Pre-votes do not count, because the audit does not keep them.
 fn shows_vote(event: &Event) -> bool {
     matches!(
-        event.fact,
+        event.kind,
         EventKind::VotedForItself { .. }
-            | EventKind::Granted { pre: false, .. }
-            | EventKind::Denied { pre: false, .. }
-            | EventKind::Received { pre: false, .. }
+            | EventKind::VoteGranted { pre_vote: false, .. }
+            | EventKind::VoteDenied { pre_vote: false, .. }
+            | EventKind::VoteReceived { pre_vote: false, .. }
     )
 }
 
 fn span_of(event: &Event) -> Option<&Span> {
-    match &event.fact {
+    match &event.kind {
         EventKind::Append { span, .. } | EventKind::Commit { span } => Some(span),
         _ => None,
     }
@@ -218,7 +218,7 @@ fn terms_with_entries(event: &Event) -> Vec<Term> {
 }
 
 fn own_disk(event: &Event) -> Option<DiskId> {
-    match event.fact {
+    match event.kind {
         EventKind::Start { disk, .. } => disk,
         _ => None,
     }
@@ -226,9 +226,9 @@ fn own_disk(event: &Event) -> Option<DiskId> {
 
 /// Returns the size of a shared event, with its texts other than appended strings.
 fn event_bytes(event: &Event) -> usize {
-    let text_bytes = match &event.fact {
+    let text_bytes = match &event.kind {
         EventKind::Append { span, .. } | EventKind::Commit { span } => {
-            entry_text_bytes(&span.opening) + entry_text_bytes(&span.closing)
+            entry_text_bytes(&span.first_text) + entry_text_bytes(&span.last_text)
         }
         EventKind::HeartbeatSent { to } => allocation(size_of_val(to.as_slice())),
         EventKind::Start { settings: StartSettings::Other(text), .. }
@@ -239,8 +239,8 @@ fn event_bytes(event: &Event) -> usize {
         | EventKind::Error { text } => allocation(text.len()),
         EventKind::State { why, .. }
         | EventKind::Term { why, .. }
-        | EventKind::Denied { why, .. }
-        | EventKind::AskedAgain { why }
+        | EventKind::VoteDenied { why, .. }
+        | EventKind::PreVoteRetried { why }
         | EventKind::Truncate { why, .. }
         | EventKind::Peer { why, .. } => reason_bytes(why),
         _ => 0,
@@ -252,13 +252,13 @@ fn entry_text_bytes(entry: &EntryText) -> usize {
     match entry {
         EntryText::Noop | EntryText::Text(_) => 0,
         EntryText::LongWrite { key, .. } => allocation(ARC_BYTES + key.len()),
-        EntryText::Long { start: text, .. } | EntryText::Words(text) => allocation(text.len()),
+        EntryText::Long { start: text, .. } | EntryText::Formatted(text) => allocation(text.len()),
     }
 }
 
 fn reason_bytes(reason: &Reason) -> usize {
     match reason {
-        Reason::Refused { at } | Reason::NoSuchName { at } => allocation(at.0.len()),
+        Reason::ConnectionRefused { at } | Reason::NoSuchName { at } => allocation(at.0.len()),
         Reason::Other(text) => allocation(text.len()),
         _ => 0,
     }

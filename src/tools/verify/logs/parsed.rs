@@ -35,7 +35,7 @@ pub struct ParsedLine {
 
 impl ParsedLine {
     pub fn is_start(&self) -> bool {
-        self.event.as_ref().is_some_and(|event| matches!(event.fact, EventKind::Start { .. }))
+        self.event.as_ref().is_some_and(|event| matches!(event.kind, EventKind::Start { .. }))
     }
 }
 

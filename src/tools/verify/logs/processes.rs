@@ -44,7 +44,7 @@ pub struct ProcessLines {
 impl ProcessLines {
     /// Returns the ID of the node's data directory (its disk), if the START line shows one.
     pub fn disk(&self) -> Option<DiskId> {
-        match self.lines.first()?.event.fact {
+        match self.lines.first()?.event.kind {
             EventKind::Start { disk, .. } => disk,
             _ => None,
         }

@@ -464,9 +464,9 @@ impl LogReader {
 
     /// Keeps one copy of each appended string. Each node shows it twice, in an APPEND line and in a COMMIT line.
     fn share_strings(&mut self, event: &mut Event) {
-        let (EventKind::Append { span, .. } | EventKind::Commit { span }) = &mut event.fact else { return };
+        let (EventKind::Append { span, .. } | EventKind::Commit { span }) = &mut event.kind else { return };
 
-        for entry in [&mut span.opening, &mut span.closing] {
+        for entry in [&mut span.first_text, &mut span.last_text] {
             let EntryText::Text(string) = entry else { continue };
             if let Some(known) = self.strings.get(string) {
                 *string = known.clone();

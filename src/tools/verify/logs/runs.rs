@@ -130,7 +130,7 @@ impl Evidence {
 
         let lines_with_valid_mark = process.lines.iter().filter(|line| line.is_sure);
         for line in lines_with_valid_mark {
-            if let EventKind::Peer { peer, disk: Some(_), .. } = line.event.fact {
+            if let EventKind::Peer { peer, disk: Some(_), .. } = line.event.kind {
                 self.nodes_with_disk.insert(peer);
                 self.shows_connection = true;
             }
@@ -140,7 +140,7 @@ impl Evidence {
 
 fn starts_late(process: &ProcessLines) -> bool {
     let Some(first_line) = process.lines.first() else { return true };
-    !matches!(first_line.event.fact, EventKind::Start { .. })
+    !matches!(first_line.event.kind, EventKind::Start { .. })
 }
 
 /// A run, and the evidence of the clusters that have joined it so far.

@@ -145,7 +145,7 @@ pub fn find_embedded_start(text: &str) -> Option<usize> {
 /// Returns whether a START line without a mark begins at `offset`.
 fn is_unmarked_start_at(text: &str, offset: usize) -> bool {
     let (before, candidate) = text.split_at(offset);
-    let Some(Event { fact: EventKind::Start { .. }, .. }) = Event::read(candidate) else { return false };
+    let Some(Event { kind: EventKind::Start { .. }, .. }) = Event::read(candidate) else { return false };
 
     // The candidate could also be text that another line quotes.
     let is_one_valid_line = Event::read(text).is_some();

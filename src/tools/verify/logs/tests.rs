@@ -393,7 +393,7 @@ fn has_lost_state<'a>(processes: impl IntoIterator<Item = &'a Vec<Arc<Event>>>) 
         // After a gap, the next line need not continue the log.
         audit.record_gap(event.node);
     }
-    audit.finish().iter().any(|violation| matches!(violation.event.fact, EventKind::Start { .. }))
+    audit.finish().iter().any(|violation| matches!(violation.event.kind, EventKind::Start { .. }))
 }
 
 #[test]
