@@ -27,24 +27,24 @@ const MAX_APPLIED_PER_STEP: u64 = 10_000;
 /// Four fixed limits for replicating and applying entries. Tests lower them, so that even a few entries need many
 /// messages and many steps of the algorithm.
 #[derive(Clone, Copy, Debug)]
-pub struct Window {
+pub struct Limits {
     /// The maximum number of entries per message.
-    pub entries: usize,
+    pub max_entries_per_message: usize,
     /// The maximum number of in-flight messages per follower.
-    pub messages: usize,
+    pub max_inflight_messages: usize,
     /// The maximum size of a snapshot chunk.
-    pub chunk_bytes: usize,
+    pub max_chunk_bytes: usize,
     /// The maximum number of committed entries to apply per step.
-    pub applied: Index,
+    pub max_applied_per_step: Index,
 }
 
-impl Default for Window {
-    fn default() -> Window {
-        Window {
-            entries: MAX_APPEND_ENTRIES,
-            messages: MAX_INFLIGHT_MESSAGES,
-            chunk_bytes: CHUNK_BYTES,
-            applied: MAX_APPLIED_PER_STEP,
+impl Default for Limits {
+    fn default() -> Limits {
+        Limits {
+            max_entries_per_message: MAX_APPEND_ENTRIES,
+            max_inflight_messages: MAX_INFLIGHT_MESSAGES,
+            max_chunk_bytes: CHUNK_BYTES,
+            max_applied_per_step: MAX_APPLIED_PER_STEP,
         }
     }
 }
@@ -105,14 +105,14 @@ impl Flow {
     }
 
     /// Returns whether another message may be sent.
-    pub fn has_room(&self, window: Window) -> bool {
+    pub fn has_room(&self, limits: Limits) -> bool {
         let byte_limit = MAX_INFLIGHT_BATCHES * self.batch_limit;
-        self.inflight.len() < window.messages && self.inflight_bytes < byte_limit
+        self.inflight.len() < limits.max_inflight_messages && self.inflight_bytes < byte_limit
     }
 
     /// Returns the maximum size of the next snapshot chunk.
-    pub fn chunk_bytes(&self, window: Window) -> usize {
-        window.chunk_bytes.min(self.batch_limit)
+    pub fn chunk_bytes(&self, limits: Limits) -> usize {
+        limits.max_chunk_bytes.min(self.batch_limit)
     }
 
     /// Returns as many leading `entries` as fit in one message, and their size on the wire. The first entry is taken
@@ -121,11 +121,11 @@ impl Flow {
         &self,
         entries: impl Iterator<Item = &'a Entry>,
         is_probe: bool,
-        window: Window,
+        limits: Limits,
     ) -> (Vec<Entry>, usize) {
         let mut bytes = 0;
         let mut batch = Vec::new();
-        for entry in entries.take(window.entries) {
+        for entry in entries.take(limits.max_entries_per_message) {
             let size = entry.command.wire_bytes();
             if !batch.is_empty() && bytes + size > self.batch_limit {
                 break;

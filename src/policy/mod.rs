@@ -8,4 +8,4 @@ mod flow;
 
 pub(crate) use burst::{BURST_APPENDS, BurstDetector, COMMIT_DELAY};
 pub use compaction::{LogFiles, frees_enough};
-pub use flow::{Flow, Window};
+pub use flow::{Flow, Limits};

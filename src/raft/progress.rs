@@ -20,14 +20,14 @@
 //! A follower in Pipeline also goes to Probe or Snapshot if a new snapshot replaces entries that it still lacks.
 //!
 //! A *probe* is an AppendEntries that tests whether the logs match. The *round* is a counter that each AppendEntries
-//! carries and each reply echoes, so that the leader can tell new replies from old ones. The `Window` limits the size
+//! carries and each reply echoes, so that the leader can tell new replies from old ones. The `Limits` limits the size
 //! and number of the messages in flight. The log's *base* is the last entry in the snapshot, and `sum` is a checksum of
 //! the log.
 
 use std::time::Duration;
 
 use super::log::Log;
-use crate::policy::{Flow, Window};
+use crate::policy::{Flow, Limits};
 use crate::types::message::Body;
 use crate::types::{EntryId, Index, SnapshotMeta};
 
@@ -240,7 +240,7 @@ impl Progress {
     ///
     /// Returns true if the follower asks for offset 0 after the final chunk was sent. In that case either the snapshot
     /// is corrupt, or the follower has restarted.
-    pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Window) -> bool {
+    pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Limits) -> bool {
         let Some(transfer) = &mut self.transfer else { return false };
         // A reference into `self.mode`, so that the flag can be cleared below.
         let in_flight = match &mut self.mode {
@@ -308,7 +308,7 @@ impl Progress {
 
     /// Returns the next AppendEntries, starting at `next_index`, if one is due: for a probe, for entries that fit the
     /// window, for a new commit index, or because of `options`.
-    pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, window: Window) -> Option<Body> {
+    pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, window: Limits) -> Option<Body> {
         let SendOptions { heartbeat, send_commit_now, starts_round, round } = options;
         let must_send = heartbeat || starts_round;
         let is_probe = matches!(self.mode, Mode::Probe { .. });
@@ -391,7 +391,7 @@ mod tests {
         for _ in 0..40 {
             progress.on_heartbeat();
             let Some(Body::AppendEntries { prev, entries, .. }) =
-                progress.next_append(&log, 0, options, Window::default())
+                progress.next_append(&log, 0, options, Limits::default())
             else {
                 panic!("a heartbeat is due")
             };
@@ -416,7 +416,7 @@ mod tests {
     fn slow_follower_receives_the_complete_snapshot() {
         let last = EntryId::new(9, 1);
         let meta = SnapshotMeta { last, checksum: 0, bytes: 1_000_000, crc: 7 };
-        let (mut progress, window) = (Progress::new(10, Duration::ZERO), Window::default());
+        let (mut progress, window) = (Progress::new(10, Duration::ZERO), Limits::default());
         progress.start_snapshot();
         // The chunks in flight, oldest first, as (start, end, bytes not read yet).
         let (mut chunks, mut stored_bytes) = (VecDeque::<(u64, u64, u64)>::new(), 0);

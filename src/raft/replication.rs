@@ -110,7 +110,7 @@ impl Raft {
     pub(super) fn apply_committed(&mut self) {
         // After a restart, millions of entries may be due. To keep a step short, `window.applied` limits their number.
         let first = self.last_applied + 1;
-        let last = self.commit_index().min(self.last_applied + self.window.applied);
+        let last = self.commit_index().min(self.last_applied + self.window.max_applied_per_step);
         self.report_committed(last);
         if first > last {
             return;

@@ -16,7 +16,7 @@ use super::ready::{ElectionTimer, HeartbeatTimer, Ready, Refusal, StepOutput};
 use super::rules::Rules;
 use crate::event::repeats::RepeatLimiter;
 use crate::event::{EventKind, PeerState, Reason, StartSettings};
-use crate::policy::{BURST_APPENDS, BurstDetector, COMMIT_DELAY, Window};
+use crate::policy::{BURST_APPENDS, BurstDetector, COMMIT_DELAY, Limits};
 use crate::trust::Trust;
 use crate::types::message::{Body, Message};
 use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Record, Role, SnapshotMeta, Term, Token};
@@ -50,7 +50,7 @@ pub struct Raft {
     /// The output of the current step so far.
     pub(super) ready: StepOutput,
     /// Limits how much one step sends and applies.
-    pub(super) window: Window,
+    pub(super) window: Limits,
     /// The last known state of each peer's connection. A peer that is not in the map counts as reachable.
     pub(super) links: BTreeMap<NodeId, PeerState>,
     /// When this node last heard from a leader, stepped down as leader, or started.
@@ -256,7 +256,7 @@ impl Raft {
             config,
             now,
             ready: StepOutput::default(),
-            window: Window::default(),
+            window: Limits::default(),
             links: BTreeMap::new(),
             last_contact: now,
             leader_commit: base.index,
@@ -310,7 +310,7 @@ impl Raft {
     }
 
     /// Sets the limits on how much one step sends and applies.
-    pub fn set_window(&mut self, window: Window) {
+    pub fn set_window(&mut self, window: Limits) {
         self.window = window;
     }
 

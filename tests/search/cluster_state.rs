@@ -14,7 +14,7 @@ use crate::event::{Event, Reason};
 use crate::play::Direction;
 use crate::play::bugs::Bug;
 use crate::play::state::{VirtualCluster, VirtualNode};
-use crate::policy::Window;
+use crate::policy::Limits;
 use crate::raft::ready::{Effect, Input, Ready};
 use crate::raft::{Config, Raft};
 use crate::types::message::Message;
@@ -68,7 +68,7 @@ pub struct ClusterState {
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
     pub in_flight: Vec<Arc<Envelope>>,
     /// The flow control limits for replication.
-    pub window: Window,
+    pub window: Limits,
     /// The deliberate bug that is injected into the nodes, if any.
     pub bug: Option<Bug>,
     /// The events that the nodes have logged since this list was last cleared.

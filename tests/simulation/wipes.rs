@@ -7,7 +7,7 @@ use super::profile::{Fault, MS, Profile, pick};
 use super::run::{Outcome, RunOptions, run_seeds, run_with_liveness_check};
 use super::trace::Trace;
 use super::world::World;
-use crate::policy::Window;
+use crate::policy::Limits;
 use crate::text::random::Random;
 
 #[test]
@@ -54,7 +54,7 @@ impl Profile {
             mid_iteration_crash_rate: 0,
             snapshot_bytes: pick(rng, &[500, 1 << 40, 1 << 40]),
             eager_snapshots: false,
-            window: Window::default(),
+            window: Limits::default(),
             session_clients: 1,
             pipeline_depth: 1,
             think_time: 30 * MS,

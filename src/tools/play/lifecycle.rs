@@ -14,7 +14,7 @@ use super::bugs::Bug;
 use super::members::Direction;
 use super::state::{TraceItem, VirtualCluster, VirtualNode};
 use crate::event::{Event, EventKind, Reason, StartSettings};
-use crate::policy::Window;
+use crate::policy::Limits;
 use crate::raft::ready::{Batch, Input};
 use crate::raft::rules::{Paper, Rules};
 use crate::raft::{Config, Raft};
@@ -35,7 +35,7 @@ impl VirtualCluster {
     /// Creates the cluster for a story, with all nodes started and connected.
     pub fn for_story(size: u64, pre_vote: bool, bug: Option<Bug>, disk_seed: u64) -> Result<VirtualCluster, String> {
         // Send one entry per message, as in the paper's figures.
-        let window = Window { entries: 1, ..Window::default() };
+        let window = Limits { max_entries_per_message: 1, ..Limits::default() };
         let mut cluster = VirtualCluster {
             story_mode: true,
             now: START_TIME,

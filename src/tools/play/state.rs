@@ -13,7 +13,7 @@ use super::members::{Direction, Members};
 use super::network::{Cuts, Pending};
 use crate::event::Event;
 use crate::event::notice::NotLeader;
-use crate::policy::Window;
+use crate::policy::Limits;
 use crate::raft::ready::{Input, Unsynced};
 use crate::raft::{Config, Raft};
 use crate::requests::Requests;
@@ -176,7 +176,7 @@ pub struct VirtualCluster {
     /// because `client verify` treats log lines with the same disk ids as one run.
     pub disk_seed: u64,
     /// The size limits for replicating and applying entries.
-    pub window: Window,
+    pub window: Limits,
 
     pub nodes: BTreeMap<NodeId, VirtualNode>,
     /// The messages that are sent but not yet delivered, the oldest first.
