@@ -292,12 +292,12 @@ impl Log {
     }
 
     /// Returns the last index up to which the log is unchanged since startup.
-    pub fn recovered(&self) -> Index {
+    pub fn recovered_index(&self) -> Index {
         self.recovered_index
     }
 
     /// Returns the last index that is synced to disk.
-    pub fn durable(&self) -> Index {
+    pub fn durable_index(&self) -> Index {
         self.durable_index
     }
 }
@@ -333,7 +333,7 @@ mod tests {
         }
         let durable = [1, 2, 3].map(|batch| {
             log.mark_persisted(batch);
-            log.durable()
+            log.durable_index()
         });
         assert_eq!(durable, [1, 1, 2]);
     }
@@ -346,7 +346,7 @@ mod tests {
         truncated.truncate(4);
         let removed = [kept.install(EntryId::new(2, 1), 77, true), replaced.install(EntryId::new(2, 2), 77, false)];
         assert_eq!(removed.map(|removed| removed.len()), [2, 5]);
-        assert_eq!([truncated, kept, replaced].map(|log| log.recovered()), [3, 5, 2]);
+        assert_eq!([truncated, kept, replaced].map(|log| log.recovered_index()), [3, 5, 2]);
     }
 
     /// An installation rewrites the entries after the snapshot, so a batch from before it does not make them durable.
@@ -361,9 +361,9 @@ mod tests {
             assert_eq!(log.install(last, 77, kept_count > 0).len(), 3 - kept_count);
             log.start_batch(&[]);
             log.mark_persisted(1);
-            assert_eq!(log.durable(), last.index);
+            assert_eq!(log.durable_index(), last.index);
             log.mark_persisted(2);
-            assert_eq!(log.durable(), log.last().index);
+            assert_eq!(log.durable_index(), log.last().index);
         }
     }
 

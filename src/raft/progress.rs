@@ -240,7 +240,7 @@ impl Progress {
     ///
     /// Returns true if the follower asks for offset 0 after the final chunk was sent. In that case either the snapshot
     /// is corrupt, or the follower has restarted.
-    pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, window: Limits) -> bool {
+    pub fn on_chunk_ack(&mut self, last: EntryId, crc: u32, stored_bytes: u64, limits: Limits) -> bool {
         let Some(transfer) = &mut self.transfer else { return false };
         // A reference into `self.mode`, so that the flag can be cleared below.
         let in_flight = match &mut self.mode {
@@ -255,7 +255,7 @@ impl Progress {
             return false;
         }
 
-        let chunk_end = transfer.offset + self.flow.chunk_bytes(window) as u64;
+        let chunk_end = transfer.offset + self.flow.chunk_bytes(limits) as u64;
         let sent_final_chunk = *in_flight && chunk_end >= transfer.meta.bytes;
 
         if stored_bytes > transfer.offset {
@@ -281,7 +281,7 @@ impl Progress {
     }
 
     /// Treats an unanswered probe or chunk as lost, unless the follower is still receiving.
-    pub fn on_heartbeat(&mut self) {
+    pub fn expire_unanswered(&mut self) {
         if self.is_receiving {
             self.is_receiving = false;
             return;
@@ -308,13 +308,13 @@ impl Progress {
 
     /// Returns the next AppendEntries, starting at `next_index`, if one is due: for a probe, for entries that fit the
     /// window, for a new commit index, or because of `options`.
-    pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, window: Limits) -> Option<Body> {
+    pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, limits: Limits) -> Option<Body> {
         let SendOptions { heartbeat, send_commit_now, starts_round, round } = options;
         let must_send = heartbeat || starts_round;
         let is_probe = matches!(self.mode, Mode::Probe { .. });
         let has_room = match self.mode {
             Mode::Probe { in_flight } => !in_flight,
-            Mode::Pipeline => self.flow.has_room(window),
+            Mode::Pipeline => self.flow.has_room(limits),
             // During a snapshot transfer, send only empty heartbeats.
             Mode::Snapshot { .. } if must_send => return Some(empty_request(heartbeat, round)),
             Mode::Snapshot { .. } => return None,
@@ -322,7 +322,7 @@ impl Progress {
 
         let (entries, bytes) = if has_room {
             let unsent_entries = log.range(self.next_index, log.last().index);
-            self.flow.next_batch(unsent_entries, is_probe, window)
+            self.flow.next_batch(unsent_entries, is_probe, limits)
         } else {
             (Vec::new(), 0)
         };
@@ -389,7 +389,7 @@ mod tests {
         let mut progress = Progress::new(1, Duration::ZERO);
         let options = SendOptions { heartbeat: true, send_commit_now: true, starts_round: false, round: 0 };
         for _ in 0..40 {
-            progress.on_heartbeat();
+            progress.expire_unanswered();
             let Some(Body::AppendEntries { prev, entries, .. }) =
                 progress.next_append(&log, 0, options, Limits::default())
             else {
@@ -416,7 +416,7 @@ mod tests {
     fn slow_follower_receives_the_complete_snapshot() {
         let last = EntryId::new(9, 1);
         let meta = SnapshotMeta { last, checksum: 0, bytes: 1_000_000, crc: 7 };
-        let (mut progress, window) = (Progress::new(10, Duration::ZERO), Limits::default());
+        let (mut progress, limits) = (Progress::new(10, Duration::ZERO), Limits::default());
         progress.start_snapshot();
         // The chunks in flight, oldest first, as (start, end, bytes not read yet).
         let (mut chunks, mut stored_bytes) = (VecDeque::<(u64, u64, u64)>::new(), 0);
@@ -435,14 +435,14 @@ mod tests {
                     break;
                 }
                 stored_bytes = if start == stored_bytes { end } else { stored_bytes };
-                progress.on_chunk_ack(last, meta.crc, stored_bytes, window);
+                progress.on_chunk_ack(last, meta.crc, stored_bytes, limits);
             }
             if stored_bytes == meta.bytes {
                 return;
             }
-            progress.on_heartbeat();
+            progress.expire_unanswered();
             if let Some(start) = progress.next_chunk(meta) {
-                let end = meta.bytes.min(start + progress.flow.chunk_bytes(window) as u64);
+                let end = meta.bytes.min(start + progress.flow.chunk_bytes(limits) as u64);
                 chunks.push_back((start, end, end - start));
             }
         }

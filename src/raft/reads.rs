@@ -47,7 +47,7 @@ impl Raft {
         // Until a new leader has committed an entry of its own term, its commit index may be out of date.
         let rules = self.config.rules;
         let committed_term = self.log.term_at(self.commit_index());
-        if !rules.knows_committed(committed_term, self.current_term()) {
+        if !rules.has_committed_in_term(committed_term, self.current_term()) {
             return;
         }
 

@@ -34,9 +34,9 @@ impl Raft {
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
         // 2. "Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm."
-        //    `keeps_prefix` is this consistency check.
+        //    `prev_log_matches` is this consistency check.
         let own_prev = self.log.id(prev.index);
-        if !self.config.rules.keeps_prefix(prev, own_prev) {
+        if !self.config.rules.prev_log_matches(prev, own_prev) {
             self.send_rejected(leader, prev, round);
             return;
         }
@@ -65,7 +65,7 @@ impl Raft {
         self.set_commit_index(commit_index);
 
         // Extension (`trust.rs`): a peer's notice that this node has lost its data may be outdated by now.
-        self.forget_refusals_if_caught_up(leader_commit);
+        self.forget_disk_refusals_if_caught_up(leader_commit);
 
         self.send_matched(leader, last_new_index, round);
     }
@@ -75,7 +75,7 @@ impl Raft {
         // Both are `None` if this log has no entry at prevLogIndex.
         let conflicting = self.log.id(prev.index);
         let first_of_term = conflicting.map(|id| self.log.first_of_term_at(id.index));
-        let hint = self.config.rules.conflict(first_of_term, self.log.last().index);
+        let hint = self.config.rules.conflict_hint(first_of_term, self.log.last().index);
 
         self.send(leader, Body::Rejected { prev, conflict: hint, round });
     }
@@ -110,7 +110,7 @@ impl Raft {
     pub(super) fn apply_committed(&mut self) {
         // After a restart, millions of entries may be due. To keep a step short, `window.applied` limits their number.
         let first = self.last_applied + 1;
-        let last = self.commit_index().min(self.last_applied + self.window.max_applied_per_step);
+        let last = self.commit_index().min(self.last_applied + self.limits.max_applied_per_step);
         self.report_committed(last);
         if first > last {
             return;
@@ -210,11 +210,11 @@ impl Raft {
         let mut heartbeat_sent_to = Vec::new();
         for (follower, progress) in leader.reachable_followers(&self.links) {
             if heartbeat {
-                progress.on_heartbeat();
+                progress.expire_unanswered();
                 heartbeat_sent_to.push(follower);
             }
 
-            let request = progress.next_append(&self.log, leader_commit, options, self.window);
+            let request = progress.next_append(&self.log, leader_commit, options, self.limits);
             if let Some(body) = request {
                 // Unlike with `send`, this request may leave before the entries are on the leader's own disk, so that
                 // the leader and the followers write in parallel (thesis §10.2.1).
@@ -279,7 +279,7 @@ impl Raft {
             // The follower's log is too short, so no term conflicts.
             Conflict::ResumeAt(_) => None,
         };
-        let next_index = self.config.rules.next_index(hint, last_of_term);
+        let next_index = self.config.rules.next_index_after_rejection(hint, last_of_term);
         if let Some(progress) = self.state.progress(follower) {
             progress.decrement_next_index(next_index, prev.index, &self.log);
         }
@@ -292,7 +292,7 @@ impl Raft {
 
         // The highest N with a majority of matchIndex ≥ N. The leader's own copy counts once it is on disk (thesis
         // §10.2.1).
-        let own_match_index = self.log.durable();
+        let own_match_index = self.log.durable_index();
         let n = leader.reached_by_majority(own_match_index, |progress| progress.match_index);
 
         if n > self.commit_index() && self.config.rules.may_commit(self.log.term_at(n), self.current_term()) {

@@ -130,7 +130,7 @@ impl Raft {
         let Some(last) = self.log.id(index) else { return };
 
         let follower_copies = leader.progress.values().filter(|progress| progress.match_index >= index).count();
-        let own_copy = if self.log.durable() >= index { 1 } else { 0 };
+        let own_copy = if self.log.durable_index() >= index { 1 } else { 0 };
         let copies = follower_copies + own_copy;
 
         // An entry's APPEND line, if it was deferred, comes before its REPLICATED line.
@@ -160,7 +160,7 @@ impl Raft {
 
         // Entries that were loaded at startup share one line, which may reach beyond `last`. There can be millions, and
         // an earlier run has printed them one by one.
-        let last_recovered = self.log.recovered().min(self.commit_index());
+        let last_recovered = self.log.recovered_index().min(self.commit_index());
         if reported < last_recovered {
             self.report(EventKind::Commit { span: self.span(reported + 1, last_recovered) });
             reported = last_recovered;

@@ -103,13 +103,13 @@ pub trait Rules: TrustRules {
     /// since it last heard from that leader.
     ///
     /// RequestVote needs no such rule: with pre-vote on, it is sent only after a majority has agreed to an election.
-    fn heard_lately(&self, silence: Duration, heartbeat_interval: Duration) -> bool {
+    fn is_leader_alive(&self, silence: Duration, heartbeat_interval: Duration) -> bool {
         silence < 2 * heartbeat_interval
     }
 
     /// Extension (`pre_vote.rs`): a leader steps down once it has not heard from a majority for `timeout`. `silence` is
     /// how long that has lasted so far. Returns the time left, or `None` if the leader must step down now.
-    fn may_lead_for(&self, silence: Duration, timeout: Duration) -> Option<Duration> {
+    fn quorum_time_left(&self, silence: Duration, timeout: Duration) -> Option<Duration> {
         if silence < timeout { Some(timeout - silence) } else { None }
     }
 
@@ -117,13 +117,13 @@ pub trait Rules: TrustRules {
 
     /// The consistency check, step 2 of AppendEntries. `prev` is prevLogIndex and prevLogTerm, and `own_entry` is the
     /// follower's entry at that index, if any. If they are equal, so are the two logs up to there (Log Matching).
-    fn keeps_prefix(&self, prev: EntryId, own_entry: Option<EntryId>) -> bool {
+    fn prev_log_matches(&self, prev: EntryId, own_entry: Option<EntryId>) -> bool {
         own_entry == Some(prev)
     }
 
     /// Extension (`divergence.rs`): returns true if a follower also compares checksums of the two logs. Log Matching
     /// can fail if the nodes were restored from backups taken at different times.
-    fn compares_contents(&self) -> bool {
+    fn compares_checksums(&self) -> bool {
         true
     }
 
@@ -132,7 +132,7 @@ pub trait Rules: TrustRules {
     ///
     /// If the follower's entry at prevLogIndex has another term than prevLogTerm, that is the *conflicting term*, and
     /// `first_of_term` is the follower's first entry with it. If there is no entry at prevLogIndex, it is `None`.
-    fn conflict(&self, first_of_term: Option<EntryId>, own_last_index: Index) -> Conflict {
+    fn conflict_hint(&self, first_of_term: Option<EntryId>, own_last_index: Index) -> Conflict {
         match first_of_term {
             Some(first) => Conflict::Term(first),
             // The follower's log is too short, so the hint is the first index that it lacks.
@@ -146,7 +146,7 @@ pub trait Rules: TrustRules {
     /// For example, a follower whose entries have the terms 1 2 2 2 sends the hint "term 2 starts at index 2".
     /// - A leader with the terms 1 2 3 3 shares index 2 with the follower, and continues at index 3.
     /// - A leader with the terms 1 3 3 3 has nothing from term 2, and continues at index 2.
-    fn next_index(&self, hint: Conflict, last_of_term: Option<Index>) -> Index {
+    fn next_index_after_rejection(&self, hint: Conflict, last_of_term: Option<Index>) -> Index {
         match last_of_term {
             Some(last_shared_index) => last_shared_index + 1,
             None => hint.index(),
@@ -187,7 +187,7 @@ pub trait Rules: TrustRules {
 
     /// Returns true if a leader can be sure that its commit index covers all that earlier leaders have committed. That
     /// is so once it has committed an entry of its own term (§8).
-    fn knows_committed(&self, last_committed_term: Term, current_term: Term) -> bool {
+    fn has_committed_in_term(&self, last_committed_term: Term, current_term: Term) -> bool {
         last_committed_term == current_term
     }
 
@@ -233,11 +233,11 @@ mod tests {
 
     #[test]
     fn follower_checks_the_previous_entry() {
-        let rule = "`keeps_prefix`: a follower accepts AppendEntries only if it has the previous entry (§5.3)";
+        let rule = "`prev_log_matches`: a follower accepts AppendEntries only if it has the previous entry (§5.3)";
         let prev = EntryId::new(3, 3);
-        assert!(Paper.keeps_prefix(prev, Some(prev)), "{rule}");
-        assert!(!Paper.keeps_prefix(prev, Some(EntryId::new(3, 2))), "{rule}");
-        assert!(!Paper.keeps_prefix(prev, None), "{rule}");
+        assert!(Paper.prev_log_matches(prev, Some(prev)), "{rule}");
+        assert!(!Paper.prev_log_matches(prev, Some(EntryId::new(3, 2))), "{rule}");
+        assert!(!Paper.prev_log_matches(prev, None), "{rule}");
     }
 
     #[test]
@@ -259,6 +259,6 @@ mod tests {
     #[test]
     fn leader_contact_expires_after_two_heartbeats() {
         let second = Duration::from_secs(1);
-        assert!(Paper.heard_lately(3 * second, 2 * second) && !Paper.heard_lately(4 * second, 2 * second));
+        assert!(Paper.is_leader_alive(3 * second, 2 * second) && !Paper.is_leader_alive(4 * second, 2 * second));
     }
 }

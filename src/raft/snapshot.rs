@@ -35,7 +35,7 @@ impl Raft {
 
         for (follower, progress) in leader.reachable_followers(&self.links) {
             let Some(offset) = progress.next_chunk(meta) else { continue };
-            let bytes = progress.flow.chunk_bytes(self.window);
+            let bytes = progress.flow.chunk_bytes(self.limits);
             self.ready.send_chunks.push(SendChunk { to: follower, term, meta, offset, bytes });
         }
     }
@@ -45,7 +45,7 @@ impl Raft {
         let Some(progress) = self.state.progress(follower) else { return };
         progress.last_contact = self.now;
 
-        let may_be_corrupt = progress.on_chunk_ack(last, crc, stored_bytes, self.window);
+        let may_be_corrupt = progress.on_chunk_ack(last, crc, stored_bytes, self.limits);
         if may_be_corrupt {
             // The follower was sent the whole snapshot, and asks for it again. Have the raft loop verify the file.
             self.ready.check_snapshot = self.snapshot;
@@ -161,8 +161,8 @@ impl Raft {
     /// Handles a completely received snapshot. The raft loop has done step 5, "Save snapshot file".
     ///
     /// `identity` is the ids of the cluster and of the nodes' data directories in the snapshot (`trust.rs`).
-    /// `extends_state` is false if the snapshot lacks entries that this node has committed.
-    pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, extends_state: bool) {
+    /// `covers_committed` is false if the snapshot lacks entries that this node has committed.
+    pub(super) fn on_snapshot_stored(&mut self, meta: SnapshotMeta, identity: &Identity, covers_committed: bool) {
         if !self.is_receiving(meta) {
             return;
         }
@@ -174,7 +174,7 @@ impl Raft {
         if meta.last.index <= self.known_committed() {
             // This node has caught up during the transfer.
             self.on_needless_snapshot(leader, meta);
-        } else if !extends_state && self.config.rules.compares_contents() {
+        } else if !covers_committed && self.config.rules.compares_checksums() {
             // Extension (`divergence.rs`), which only tests and puzzles turn off.
             self.refuse_snapshot(leader, meta);
         } else {
@@ -214,7 +214,7 @@ impl Raft {
     /// Answers a snapshot whose entries this node has all committed. In Raft, those entries match the leader's.
     /// Extension (`divergence.rs`): this node verifies that before it says so.
     fn on_needless_snapshot(&mut self, leader: NodeId, meta: SnapshotMeta) {
-        let is_match = !self.config.rules.compares_contents() || self.log.has_with_checksum(meta.last, meta.checksum);
+        let is_match = !self.config.rules.compares_checksums() || self.log.has_with_checksum(meta.last, meta.checksum);
         if is_match {
             self.send_matched(leader, meta.last.index, NO_ROUND);
         } else if meta.last.index < self.log.base().index {

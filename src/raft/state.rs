@@ -50,7 +50,7 @@ pub struct Raft {
     /// The output of the current step so far.
     pub(super) ready: StepOutput,
     /// Limits how much one step sends and applies.
-    pub(super) window: Limits,
+    pub(super) limits: Limits,
     /// The last known state of each peer's connection. A peer that is not in the map counts as reachable.
     pub(super) links: BTreeMap<NodeId, PeerState>,
     /// When this node last heard from a leader, stepped down as leader, or started.
@@ -256,7 +256,7 @@ impl Raft {
             config,
             now,
             ready: StepOutput::default(),
-            window: Limits::default(),
+            limits: Limits::default(),
             links: BTreeMap::new(),
             last_contact: now,
             leader_commit: base.index,
@@ -310,8 +310,8 @@ impl Raft {
     }
 
     /// Sets the limits on how much one step sends and applies.
-    pub fn set_window(&mut self, window: Limits) {
-        self.window = window;
+    pub fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
     }
 
     /// Sets the time at which the election timer will fire, or `None` if it is stopped. It is used only for printing.
@@ -379,7 +379,7 @@ impl Raft {
         for write in leader.pending_writes {
             // The entry is not applied yet, so it is still in the log.
             let id = self.log.id(write.index).unwrap_or_default();
-            self.refuse(write.token, Refusal::Unknown { id });
+            self.refuse(write.token, Refusal::OutcomeUnknown { id });
         }
 
         // A read has no effect, so its client can safely retry.

@@ -237,7 +237,7 @@ impl<C> Requests<C> {
                 let text = "no leader is known; an election may be in progress, try again shortly";
                 pending.respond_and_log(Answer::error(ErrorCode::NoLeader, text), NotLeader::NoLeader)
             }
-            Refusal::Unknown { id } => pending.respond_unknown(id),
+            Refusal::OutcomeUnknown { id } => pending.respond_unknown(id),
 
             Refusal::Busy => {
                 let is_read = pending.request.is_linearizable_read();
@@ -248,7 +248,7 @@ impl<C> Requests<C> {
 
             // Only a `readmit` can get the last two refusals. `NotRefused` means that there is nothing to readmit,
             // because the leader is not ignoring any messages from `node`.
-            Refusal::NotRefused { node } => {
+            Refusal::NothingToReadmit { node } => {
                 // The members are numbered from 1 to the cluster size.
                 let is_member = node.0 <= self.cluster.size();
                 let reason = if is_member {
@@ -305,7 +305,7 @@ mod tests {
         let mut requests = Requests::new(Cluster::of_size(3).unwrap());
         requests.submit(Request::Append { session: None, text: text.into() }, (), Duration::ZERO);
 
-        let response = requests.refused(requests.last_token, Refusal::Unknown { id }).unwrap();
+        let response = requests.refused(requests.last_token, Refusal::OutcomeUnknown { id }).unwrap();
         response.line.unwrap()
     }
 

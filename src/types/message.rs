@@ -208,7 +208,7 @@ pub struct SendChunk {
 ///
 /// The caller appends `data` to the part of the snapshot that is already stored, or starts a new snapshot if `offset`
 /// is 0. It then passes `Input::ChunkStored` to the algorithm, or after the last chunk `Input::SnapshotStored` or
-/// `Input::SnapshotBroken`. It may do all this asynchronously.
+/// `Input::SnapshotDiscarded`. It may do all this asynchronously.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreChunk {
     pub meta: SnapshotMeta,

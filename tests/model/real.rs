@@ -127,7 +127,7 @@ impl RealNode {
     fn readmit(&mut self, node: NodeId, disk: DiskId) {
         // A leader refuses to readmit while it distrusts a majority. So it first forgets the earlier hellos.
         let size = self.raft.hello().size;
-        let mut inputs: Vec<Input> = (1..=size).map(|peer| Input::HungUp { peer: NodeId(peer) }).collect();
+        let mut inputs: Vec<Input> = (1..=size).map(|peer| Input::InboundClosed { peer: NodeId(peer) }).collect();
 
         let hello = Hello { node, size, cluster: None, disk: Disk { id: disk, readmitted_by: EntryId::ZERO } };
         inputs.push(Input::Hello { hello });

@@ -165,7 +165,7 @@ impl ClusterState {
         let node = self.node_mut(id);
         let snapshot = None;
         let (mut raft, ready) = Raft::new(node.config.clone(), node.disk.clone(), snapshot, NOW);
-        raft.set_window(window);
+        raft.set_limits(window);
         node.raft = Some(raft);
         if let Some(input) = self.handle_ready(id, ready) {
             self.step(id, input);

@@ -32,7 +32,7 @@ impl World {
         // Notify the peers that this node's connections have closed. In production, they would detect that eventually.
         let crashed_id = self.nodes[node].id;
         for peer in &mut self.nodes {
-            peer.push_to_inbox(Incoming::Input(Input::HungUp { peer: crashed_id }));
+            peer.push_to_inbox(Incoming::Input(Input::InboundClosed { peer: crashed_id }));
         }
 
         // An entry on a removed disk still counts towards a majority, so the checker keeps the disk's contents. A

@@ -162,7 +162,7 @@ impl World {
         let has_sender_lost_disk = self.disks[to_node_index(sender)].id != packet.from.disk.id;
         if has_sender_lost_disk {
             self.nodes[to].push_to_inbox(item);
-            self.nodes[to].push_to_inbox(Incoming::Input(Input::HungUp { peer: sender }));
+            self.nodes[to].push_to_inbox(Incoming::Input(Input::InboundClosed { peer: sender }));
             return self.poll_node(to);
         }
 

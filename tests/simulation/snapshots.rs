@@ -128,7 +128,7 @@ impl World {
         let stored_bytes = partial.text.len() as u64;
         if stored_bytes < meta.bytes {
             threads.receiving = Some(partial);
-            return Ok(Report::Input(Input::ChunkStored { meta, through: stored_bytes }));
+            return Ok(Report::Input(Input::ChunkStored { meta, stored_bytes }));
         }
         self.finish_receiving(node_index, meta, partial.text)
     }
@@ -161,5 +161,5 @@ impl World {
 }
 
 fn snapshot_broken(meta: SnapshotMeta, reason: &str) -> Report {
-    Report::Input(Input::SnapshotBroken { meta, why: reason.to_owned() })
+    Report::Input(Input::SnapshotDiscarded { meta, why: reason.to_owned() })
 }

@@ -45,7 +45,7 @@ fn message_from_a_node_that_is_not_a_peer_is_ignored() {
     }
 }
 
-/// `Input::Arriving` reports that a long message from the leader is partly received, so that the leader is alive.
+/// `Input::PartialMessage` reports that a long message from the leader is partly received, so that the leader is alive.
 #[test]
 fn partial_message_from_a_node_that_cannot_be_the_leader_is_ignored() {
     let knows_leader = ["cluster 3", "elect 1"].as_slice();
@@ -56,7 +56,7 @@ fn partial_message_from_a_node_that_cannot_be_the_leader_is_ignored() {
         (has_forgotten_leader, 4), // not a member
     ];
     for (setup, sender) in cases {
-        let lines = assert_ignored(setup, NodeId(sender), |from| Input::Arriving { from, term: 1 });
+        let lines = assert_ignored(setup, NodeId(sender), |from| Input::PartialMessage { from, term: 1 });
         assert_eq!(lines, Vec::<String>::new(), "node_{sender}");
     }
 }

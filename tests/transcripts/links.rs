@@ -112,7 +112,7 @@ impl Interpreter {
         let term = peer::arriving_term(first_message.line.as_bytes()).ok_or("the message is not from a leader")?;
 
         let (sender, receiver) = link;
-        let input = Input::Arriving { from: self.cluster.hello(sender), term };
+        let input = Input::PartialMessage { from: self.cluster.hello(sender), term };
         self.run_and_show(|cluster| cluster.handle_inputs(receiver, vec![input]))
     }
 

@@ -131,7 +131,7 @@ impl Interpreter {
         let log = raft.log();
         let entries: Vec<Entry> = log.range(log.base().index + 1, log.last().index).cloned().collect();
         let content = format_log(log.base(), &entries);
-        let summary = format!("committed through {}, on disk through {}", raft.commit_index(), log.durable());
+        let summary = format!("committed through {}, on disk through {}", raft.commit_index(), log.durable_index());
         self.output.push(format!("{id}: {content} ({summary})"));
     }
 

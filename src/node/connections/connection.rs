@@ -141,7 +141,7 @@ fn serve_peer(conn: &Connection, reader: &mut LineReader<DeadlineReader>, mut he
 
     let was_current = link.peer_disconnected(conn.id);
     if was_current {
-        link.forwarder.forward(&node.inbox, conn.id, hello, Input::HungUp { peer: hello.node });
+        link.forwarder.forward(&node.inbox, conn.id, hello, Input::InboundClosed { peer: hello.node });
     }
 
     match result {
@@ -178,7 +178,7 @@ fn forward_messages(
     let node = &conn.node;
     let mut last_notice_at = Instant::now();
     loop {
-        // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile, `Input::Arriving`
+        // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile, `Input::PartialMessage`
         // tells the raft loop that the leader is alive, so that it starts no election.
         //
         // An error only ends this loop. `reader.read()` below tries again, and its result decides what happens.
@@ -195,7 +195,7 @@ fn forward_messages(
             // This finds a term only if the line so far is the start of an AppendEntries or InstallSnapshot.
             if let Some(term) = arriving_term(reader.buffered()) {
                 link.record_received();
-                link.forwarder.forward(&node.inbox, conn.id, *hello, Input::Arriving { from: *hello, term });
+                link.forwarder.forward(&node.inbox, conn.id, *hello, Input::PartialMessage { from: *hello, term });
                 last_notice_at = Instant::now();
             }
         }

@@ -135,7 +135,7 @@ const WITH_CLUSTER: &str = "hello node_2 of 2 disk=00000000000000a2 cluster=0000
 const READMITTED: &str = "hello node_2 of 2 disk=00000000000000a2 cluster=0000000000000007 since=5@1";
 const OTHER_DISK: &str = "hello node_2 of 2 disk=00000000000000b2";
 const VOTE: &str = "request-vote-reply term=2 granted=yes";
-const HUNG_UP: Input = Input::HungUp { peer: NodeId(2) };
+const HUNG_UP: Input = Input::InboundClosed { peer: NodeId(2) };
 
 /// Serves node_2's connection `id`, which sends `lines`. Returns the inputs for the algorithm.
 fn inputs_from(node: &Arc<Shared>, id: u64, lines: &[&str]) -> Vec<Input> {

@@ -250,7 +250,7 @@ impl Snapshots for Os {
         let is_queued = self.jobs.try_push(Job::Store(chunk));
         if !is_queued {
             let why = "too many chunks are waiting for the disk".to_string();
-            let input = Input::SnapshotBroken { meta, why };
+            let input = Input::SnapshotDiscarded { meta, why };
             self.node.inbox.force_push(Incoming::Input(input));
         }
     }

@@ -72,9 +72,9 @@ fn store_chunk(chunk_writer: &mut Receiver, chunk: &StoreChunk) -> Incoming {
     let meta = chunk.meta;
     match chunk_writer.store(chunk) {
         // More chunks are needed.
-        Ok(Received::Through(stored_bytes)) => Incoming::Input(Input::ChunkStored { meta, through: stored_bytes }),
+        Ok(Received::Through(stored_bytes)) => Incoming::Input(Input::ChunkStored { meta, stored_bytes }),
         // The transfer is aborted, for example because the chunk was out of order.
-        Ok(Received::Broken(why)) => Incoming::Input(Input::SnapshotBroken { meta, why }),
+        Ok(Received::Broken(why)) => Incoming::Input(Input::SnapshotDiscarded { meta, why }),
         // This was the last chunk.
         Ok(Received::Whole(snapshot)) => SnapshotResult::Received(meta, Ok(*snapshot)).into(),
         Err(error) => SnapshotResult::Received(meta, Err(error)).into(),

@@ -223,12 +223,12 @@ impl<I: Io> Compaction<I> {
     fn on_received(&mut self, meta: SnapshotMeta, snapshot: I::Received, replica: &Replica<I>) -> Input {
         let state = I::state_of(&snapshot);
         let unapplied_entries = replica.raft.committed_after(replica.store.last_applied());
-        let extends_state = state.descends_from(&replica.store, unapplied_entries);
+        let covers_committed = state.descends_from(&replica.store, unapplied_entries);
         // The cluster id, and the ids of the nodes' data directories.
         let identity = state.identity().clone();
 
         self.received = Some(snapshot);
-        Input::SnapshotStored { meta, identity, goes_on: extends_state }
+        Input::SnapshotStored { meta, identity, covers_committed }
     }
 
     /// Replaces everything on disk with a leader's snapshot and a new log file.

@@ -12,7 +12,7 @@
 //! `diverged_at` only remembers the latest refusal, for the node's status and to avoid more ERROR lines. It is cleared
 //! once a leader's log matches up to that index, or this node becomes the leader.
 //!
-//! `compares_contents` is always true on a real node. Tests and puzzles turn it off to get closer to the paper: only
+//! `compares_checksums` is always true on a real node. Tests and puzzles turn it off to get closer to the paper: only
 //! the ids of entries are then compared, and a refused request gets no reply.
 
 use crate::raft::ready::AppendEntries;
@@ -39,7 +39,7 @@ impl Raft {
         leader: NodeId,
         mut request: AppendEntries,
     ) -> Option<AppendEntries> {
-        if !self.config.rules.compares_contents() {
+        if !self.config.rules.compares_checksums() {
             request.checksum = None;
         }
 
@@ -58,14 +58,14 @@ impl Raft {
     }
 
     fn compare_logs(&self, request: &AppendEntries) -> Comparison {
-        // `keeps_prefix` is Figure 2's consistency check: this log must contain `prev`.
+        // `prev_log_matches` is Figure 2's consistency check: this log must contain `prev`.
         let prev = request.prev;
-        if !self.config.rules.keeps_prefix(prev, self.log.id(prev.index)) {
+        if !self.config.rules.prev_log_matches(prev, self.log.id(prev.index)) {
             let is_committed = prev.index <= self.known_committed();
             return if is_committed { Comparison::Diverged(prev) } else { Comparison::LacksPrev };
         }
 
-        // Compare the contents up to `prev`. This log can lack `prev` here only if a puzzle has broken `keeps_prefix`.
+        // Compare the contents up to `prev`. This log can lack `prev` here only if a puzzle has broken `prev_log_matches`.
         if let Some(checksum) = request.checksum
             && self.log.has(prev)
             && self.log.checksum(prev.index) != checksum
@@ -89,7 +89,7 @@ impl Raft {
         }
 
         // `chain_entry(0, entry)` is the checksum of a single entry.
-        self.config.rules.compares_contents() && chain_entry(0, own) != chain_entry(0, leader_entry)
+        self.config.rules.compares_checksums() && chain_entry(0, own) != chain_entry(0, leader_entry)
     }
 
     /// Returns a compatible request, unless it is malformed (`validation.rs`). It may end an earlier divergence.
@@ -148,7 +148,7 @@ impl Raft {
 
         // Without any reply, the leader would take the connection for dead. It counts this one neither as an
         // acknowledgement nor as contact with a follower. Its format requires the id of the leader's data directory.
-        if self.config.rules.compares_contents()
+        if self.config.rules.compares_checksums()
             && let Some(leader_disk) = self.last_trusted_disk_of(leader)
         {
             self.send(leader, Body::conflicting_log(leader_disk));

@@ -59,7 +59,7 @@ impl Raft {
 
         let silence = self.now - self.last_contact;
         if let Some(leader) = self.leader()
-            && self.config.rules.heard_lately(silence, self.config.heartbeat_interval)
+            && self.config.rules.is_leader_alive(silence, self.config.heartbeat_interval)
         {
             return Err(Reason::HeardLeader { leader, quiet: self.since(self.last_contact) });
         }
@@ -113,7 +113,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else { return };
 
         let silence = self.now.saturating_sub(leader.last_majority_contact(self.now));
-        match self.config.rules.may_lead_for(silence, self.config.min_election_timeout()) {
+        match self.config.rules.quorum_time_left(silence, self.config.min_election_timeout()) {
             Some(time_left) => self.arm_check_quorum(time_left),
             None => self.become_follower(None, Reason::QuorumLost { quiet: silence }),
         }

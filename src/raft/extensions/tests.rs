@@ -143,7 +143,11 @@ fn snapshot_chunk() -> Input {
 }
 
 fn snapshot_stored(has_committed_entries: bool) -> Input {
-    Input::SnapshotStored { meta: LEADER_SNAPSHOT, identity: Identity::default(), goes_on: has_committed_entries }
+    Input::SnapshotStored {
+        meta: LEADER_SNAPSHOT,
+        identity: Identity::default(),
+        covers_committed: has_committed_entries,
+    }
 }
 
 /// Starts a node that has committed 2@1, and has refused a leader that has 2@2.
@@ -166,7 +170,7 @@ fn diverged_node_requests_a_corrupt_snapshot_again() {
     for error_count in [1, 0] {
         assert!(step(&mut raft, snapshot_chunk()).stores_chunk, "the snapshot is refused unseen");
 
-        let output = step(&mut raft, Input::SnapshotBroken { meta: LEADER_SNAPSHOT, why: "bad checksum".into() });
+        let output = step(&mut raft, Input::SnapshotDiscarded { meta: LEADER_SNAPSHOT, why: "bad checksum".into() });
         assert_eq!((output.sent_to_peer, output.errors.len()), (vec![start_again.clone()], error_count));
     }
 
@@ -206,7 +210,7 @@ fn empty_chunk_is_answered_but_not_stored() {
     let meta = SnapshotMeta { bytes: 6, ..LEADER_SNAPSHOT };
     let stored = |stored_bytes| [Body::InstallSnapshotReply { last: meta.last, crc: meta.crc, stored_bytes }];
     step(&mut raft, chunk_of(meta, "語"));
-    step(&mut raft, Input::ChunkStored { meta, through: 3 });
+    step(&mut raft, Input::ChunkStored { meta, stored_bytes: 3 });
 
     // It does not start the transfer of another snapshot either.
     assert_eq!(step(&mut raft, chunk_of(LEADER_SNAPSHOT, "")).sent_to_peer, stored(0));
@@ -247,7 +251,7 @@ struct NoComparison;
 impl TrustRules for NoComparison {}
 
 impl Rules for NoComparison {
-    fn compares_contents(&self) -> bool {
+    fn compares_checksums(&self) -> bool {
         false
     }
 }
@@ -273,7 +277,7 @@ fn entries_after_a_snapshot_are_kept_only_if_its_checksum_matches() {
         let meta = SnapshotMeta { last: EntryId::new(1, 1), checksum: sum, ..LEADER_SNAPSHOT };
 
         step(&mut raft, chunk_of(meta, "語"));
-        step(&mut raft, Input::SnapshotStored { meta, identity: Identity::default(), goes_on: true });
+        step(&mut raft, Input::SnapshotStored { meta, identity: Identity::default(), covers_committed: true });
 
         assert_eq!((raft.log().base().index, raft.log().last().index), (1, last_index));
     }

@@ -104,7 +104,7 @@ impl Raft {
 
     /// Runs after each successful AppendEntries. A node that has all of its leader's committed entries knows the
     /// registered disks itself, so it drops the refusals, which may be from before its readmission.
-    pub(in crate::raft) fn forget_refusals_if_caught_up(&mut self, leader_commit: Index) {
+    pub(in crate::raft) fn forget_disk_refusals_if_caught_up(&mut self, leader_commit: Index) {
         let has_caught_up = self.commit_index() == leader_commit;
         // Until a leader has committed an entry of its own term, its commit index may be out of date (§8).
         let is_from_current_term = self.log.term_at(leader_commit) == self.current_term();
@@ -190,7 +190,7 @@ impl Raft {
         let is_leader = self.role() == Role::Leader;
         match self.trust.decide_readmission(node, is_leader, self.log.registrations()) {
             Readmission::AskLeader => self.redirect_to_leader(token),
-            Readmission::NotRefused => self.refuse(token, Refusal::NotRefused { node }),
+            Readmission::NotRefused => self.refuse(token, Refusal::NothingToReadmit { node }),
             Readmission::Cannot(why) => self.refuse(token, Refusal::CannotReadmit { why }),
             Readmission::With(disk) => {
                 let old_last = self.log.last();

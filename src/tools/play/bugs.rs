@@ -76,7 +76,7 @@ impl Rules for Bug {
 
     /// Disables an extension in which followers compare log checksums with the leader. The user can then see the
     /// diverging logs that a bug produces.
-    fn compares_contents(&self) -> bool {
+    fn compares_checksums(&self) -> bool {
         false
     }
 

@@ -93,7 +93,7 @@ impl VirtualNode {
 
         let stored_bytes = partial.text.len() as u64;
         if stored_bytes < meta.bytes {
-            self.chunk_results.push(Input::ChunkStored { meta, through: stored_bytes });
+            self.chunk_results.push(Input::ChunkStored { meta, stored_bytes });
             return Ok(());
         }
 
@@ -109,16 +109,16 @@ impl VirtualNode {
         let meta = snapshot.meta;
         let store = match snapshot.read() {
             Ok(store) => store,
-            Err(error) => return Input::SnapshotBroken { meta, why: error },
+            Err(error) => return Input::SnapshotDiscarded { meta, why: error },
         };
 
         // Before it installs the snapshot, the algorithm needs the cluster and disk ids in it, and whether it extends
         // the state that this node has applied. The empty iterator adds no unapplied entries to that state.
         let identity = store.identity().clone();
-        let extends_state = store.descends_from(&self.store, std::iter::empty());
+        let covers_committed = store.descends_from(&self.store, std::iter::empty());
 
         self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
-        Input::SnapshotStored { meta, identity, goes_on: extends_state }
+        Input::SnapshotStored { meta, identity, covers_committed }
     }
 
     /// Checks the snapshot after a follower has rejected it. If it is corrupt, schedules a rewrite from memory.

@@ -130,7 +130,7 @@ impl VirtualCluster {
 
         let snapshot_meta = node.snapshot.as_ref().map(|snapshot| snapshot.meta);
         let (mut raft, ready) = Raft::new(node.config.clone(), node.synced.clone(), snapshot_meta, now);
-        raft.set_window(window);
+        raft.set_limits(window);
         node.raft = Some(raft);
         node.config.new_disk = false;
 
@@ -272,12 +272,12 @@ impl VirtualNode {
     /// not at all.
     fn write_partially(&mut self, batch: &Batch, record_count: usize) -> Result<(), String> {
         let is_incomplete = record_count < batch.records.len();
-        if is_incomplete && batch.installs.is_some() {
+        if is_incomplete && batch.snapshot.is_some() {
             return Ok(());
         }
 
         let records = batch.records.iter().take(record_count).cloned().collect();
-        self.write(records, batch.installs)
+        self.write(records, batch.snapshot)
     }
 
     /// Replaces this node with a stopped one that has the same disk, and continues its sequence of election timeouts.

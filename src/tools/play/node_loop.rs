@@ -69,7 +69,7 @@ impl VirtualCluster {
     pub fn finish_sync(&mut self, id: NodeId, unsynced: Unsynced) -> Result<(), String> {
         if let Some(batch) = unsynced.batch() {
             // A batch may also install a leader's snapshot.
-            self.node(id).write(batch.records.clone(), batch.installs)?;
+            self.node(id).write(batch.records.clone(), batch.snapshot)?;
         }
 
         for effect in unsynced.after_sync() {
@@ -96,7 +96,7 @@ impl VirtualCluster {
 
             // Client requests. A token identifies the request.
             Effect::Apply(committed) => self.apply(id, committed),
-            Effect::Serve(token) => self.serve_read(id, token),
+            Effect::ServeRead(token) => self.serve_read(id, token),
             Effect::Refuse(token, refusal) => self.refuse(id, token, refusal),
 
             // Snapshots. A leader sends its snapshot in chunks.

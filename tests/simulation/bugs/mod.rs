@@ -130,7 +130,7 @@ mutants! {
 
     /// A follower does not check prevLogTerm.
     PrevNotChecked {
-        fn keeps_prefix(&self, _prev: EntryId, own_entry: Option<EntryId>) -> bool {
+        fn prev_log_matches(&self, _prev: EntryId, own_entry: Option<EntryId>) -> bool {
             // Correct: `own_entry == Some(prev)`.
             own_entry.is_some()
         }
@@ -139,7 +139,7 @@ mutants! {
     /// A follower compares entries only by index and term. This misses conflicts after a restore from backups
     /// (`copies.rs`).
     OnlyIdsCompared {
-        fn compares_contents(&self) -> bool {
+        fn compares_checksums(&self) -> bool {
             false
         }
     }
@@ -160,7 +160,7 @@ mutants! {
 
     /// A leader does not step down when it gets no replies from a majority (no check-quorum).
     NoCheckQuorum {
-        fn may_lead_for(&self, _silence: Duration, timeout: Duration) -> Option<Duration> {
+        fn quorum_time_left(&self, _silence: Duration, timeout: Duration) -> Option<Duration> {
             // Correct: `None` once the silence has lasted for `timeout`.
             Some(timeout)
         }
@@ -186,7 +186,7 @@ mutants! {
 
     /// A leader serves reads before it has committed an entry of its term (etcd #7331).
     ReadBeforeNoop {
-        fn knows_committed(&self, _last_committed_term: Term, _current_term: Term) -> bool {
+        fn has_committed_in_term(&self, _last_committed_term: Term, _current_term: Term) -> bool {
             // Correct: only if the two terms are equal.
             true
         }

@@ -24,7 +24,7 @@ pub fn random_input(rng: &mut Random, current_term: Term, token: Token) -> Input
     match rng.below(20) {
         0 => {
             if rng.one_in(3) {
-                Input::HungUp { peer }
+                Input::InboundClosed { peer }
             } else {
                 Input::Propose { token, command: append_command() }
             }
@@ -124,14 +124,14 @@ pub fn random_store_result(rng: &mut Random, chunk: &StoreChunk) -> Input {
     let disk = Disk { id: random_replacement_disk(rng), readmitted_by: EntryId::new(1 + rng.below(9), 1) };
 
     if rng.one_in(8) {
-        Input::SnapshotBroken { meta, why: "so it is".to_owned() }
+        Input::SnapshotDiscarded { meta, why: "so it is".to_owned() }
     } else if chunk_end < meta.bytes {
-        Input::ChunkStored { meta, through: chunk_end }
+        Input::ChunkStored { meta, stored_bytes: chunk_end }
     } else {
         let disks = [(NodeId(1 + rng.below(3)), disk)].into();
         let identity = Identity { cluster: Some(ClusterId(1)), disks };
         let has_all_committed_entries = !rng.one_in(8);
-        Input::SnapshotStored { meta, identity, goes_on: has_all_committed_entries }
+        Input::SnapshotStored { meta, identity, covers_committed: has_all_committed_entries }
     }
 }
 

@@ -194,7 +194,7 @@ impl TestNode {
 /// Returns the token of the client request that `effect` answers, if any.
 fn completed_request(effect: &Effect) -> Option<Token> {
     match effect {
-        Effect::Refuse(token, _) | Effect::Serve(token) => Some(*token),
+        Effect::Refuse(token, _) | Effect::ServeRead(token) => Some(*token),
         Effect::Apply(Committed { token, .. }) => *token,
         _ => None,
     }
