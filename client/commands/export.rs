@@ -150,7 +150,7 @@ fn read_cluster(options: &Options, progress: &ProgressLine) -> Result<Export, Fa
 
 fn read_applied_index(reader: &mut PageReader) -> Result<Index, Failure> {
     match reader.read_page(&Request::Keys { from: None, local: false })?.end {
-        Answer::EndOfKeys { seen, .. } => Ok(seen.applied),
+        Answer::EndOfKeys { freshness, .. } => Ok(freshness.applied),
         other => Err(Failure::Failed(format!("expected the keys, got {other}"))),
     }
 }

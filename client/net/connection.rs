@@ -94,7 +94,7 @@ impl Connection {
                 Ok(Some(line))
             }
             // The input has ended, between two lines or in the middle of one.
-            Ok(Line::End) | Err(LineError::Cut) => Err(NoAnswerKind::Closed.into()),
+            Ok(Line::Eof) | Err(LineError::Truncated) => Err(NoAnswerKind::Closed.into()),
             Err(LineError::Io(error)) if is_timeout(&error) => Ok(None),
             Err(LineError::Io(error)) => Err(classify_error(&error)),
             Err(invalid_line) => Err(other_service(&invalid_line.to_string())),

@@ -149,7 +149,7 @@ fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(
         // Use the full request timeout, because the node replies only after its current disk sync has finished.
         let answer = connection.request(&Request::Fault(fault), options.timeout)?;
         match answer {
-            Answer::Faulted => {}
+            Answer::FaultInjected => {}
             Answer::Error { text, .. } => return Err(NoAnswer::fault_rejected(&text)),
             _ => return Err(NoAnswer::from("unexpected answer")),
         }

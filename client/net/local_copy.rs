@@ -31,7 +31,9 @@ pub fn describe(status: &NodeStatus, last_line: &Answer) -> String {
 /// the cluster. Any information that the last line does not include is taken from `status`, which may be older.
 fn freshness_of_reply(status: &NodeStatus, last_line: &Answer) -> Freshness {
     match last_line {
-        Answer::EndOfValues { seen, .. } | Answer::EndOfKeys { seen, .. } | Answer::NoKey { seen, .. } => *seen,
+        Answer::EndOfValues { freshness, .. }
+        | Answer::EndOfKeys { freshness, .. }
+        | Answer::NoKey { freshness, .. } => *freshness,
         // This line ends a page of the log.
         Answer::End { commit, .. } => Freshness { applied: *commit, heard: status.heard },
         _ => Freshness { applied: status.applied, heard: status.heard },

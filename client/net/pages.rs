@@ -273,7 +273,7 @@ impl PageReader {
         let is_append_only = key.as_ref() == LOG_KEY;
 
         let mut list = self.read_list_page(key, FIRST_POSITION)?;
-        let Answer::EndOfValues { next: mut position, total: initial_len, changed: initial_change, .. } = list.end
+        let Answer::EndOfValues { next: mut position, total: initial_len, last_write: initial_change, .. } = list.end
         else {
             // There is no list to continue, for example because the key does not exist.
             return Ok(Some(list));
@@ -281,7 +281,7 @@ impl PageReader {
 
         while position <= initial_len && list.size_bytes <= max_bytes {
             let page = self.read_list_page(key, position)?;
-            let Answer::EndOfValues { next: next_position, total: len, changed: last_change, .. } = page.end else {
+            let Answer::EndOfValues { next: next_position, total: len, last_write: last_change, .. } = page.end else {
                 return Ok(None);
             };
 

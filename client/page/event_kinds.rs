@@ -196,7 +196,7 @@ pub fn fault_members(fault: &Fault) -> Members {
         Fault::Cut { way: CutDirection::To, .. } => Json::from("to"),
         Fault::Delay { by: delay, .. } => Json::from(DisplayDuration(delay).to_string()),
         Fault::Loss { percent, .. } => Json::from(format!("{percent}%")),
-        Fault::Timer { runs: timers_run } => Json::from(timers_run),
+        Fault::Timer { enabled: timers_run } => Json::from(timers_run),
         Fault::Pause { lasts: duration } => Json::from(millis(duration)),
         Fault::Crash { back_after: restart_delay } => Json::from(restart_delay.is_some()),
         Fault::Held { .. } | Fault::Heal | Fault::Timeout => Json::Null,

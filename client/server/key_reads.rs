@@ -137,9 +137,9 @@ fn check_complete(list: &ResponsePage, node_name: &str) -> Result<(), Response> 
 /// Returns how up to date the node was when it answered.
 fn freshness_of(list: &ResponsePage) -> Result<Freshness, Response> {
     match list.end {
-        Answer::EndOfValues { seen: freshness, .. } => Ok(freshness),
-        Answer::EndOfKeys { seen: freshness, .. } => Ok(freshness),
-        Answer::NoKey { seen: freshness, .. } => Ok(freshness),
+        Answer::EndOfValues { freshness, .. } => Ok(freshness),
+        Answer::EndOfKeys { freshness, .. } => Ok(freshness),
+        Answer::NoKey { freshness, .. } => Ok(freshness),
         _ => Err(error_response(503, "the node sent an unexpected answer")),
     }
 }

@@ -97,7 +97,7 @@ pub fn session(last_applied: Index, nonce: u64) -> Answer {
 /// `since_contact` is the time since the last contact with a leader or, on a leader, with a majority.
 pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
     // Tells the client how up to date the result is.
-    let seen = Freshness { applied: store.last_applied(), heard: since_contact };
+    let freshness = Freshness { applied: store.last_applied(), heard: since_contact };
 
     // Each `*_PAGE` constant is the maximum number of items in a page.
     match request {
@@ -112,17 +112,17 @@ pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -
 
         Request::Get { key, from, .. } => {
             let Some(page) = store.get(key, *from, GET_PAGE, PAGE_BYTES) else {
-                return single_line(Answer::NoKey { key: key.clone(), seen });
+                return single_line(Answer::NoKey { key: key.clone(), freshness });
             };
             let lines = page.values.into_iter().map(Answer::Value);
-            let end = Answer::EndOfValues { next: page.next, total: page.total, changed: page.changed, seen };
+            let end = Answer::EndOfValues { next: page.next, total: page.total, last_write: page.changed, freshness };
             Box::new(lines.chain([end]))
         }
 
         Request::Keys { from, .. } => {
             let page = store.keys(from.as_deref(), KEYS_PAGE);
             let lines = page.keys.into_iter().map(|(key, values)| Answer::Key { key, values });
-            let end = Answer::EndOfKeys { next: page.next, seen };
+            let end = Answer::EndOfKeys { next: page.next, freshness };
             Box::new(lines.chain([end]))
         }
 

@@ -40,7 +40,7 @@ pub enum Line<'a> {
     /// A line without its `\n` or `\r\n`.
     Complete(&'a str),
     /// The stream ended at a line boundary.
-    End,
+    Eof,
 }
 
 /// An error while reading a line. All variants except `Io` are caused by the sender's input.
@@ -50,11 +50,11 @@ pub enum LineError {
     Io(io::Error),
     /// The stream ended in the middle of a line. The partial line is not returned as a [`Line`], because truncation
     /// could have changed its meaning. [`LineReader::buffered`] still has its bytes.
-    Cut,
+    Truncated,
     /// The line is too long. The value is the limit, in bytes.
     TooLong(usize),
     /// The line needs a larger buffer, but the shared [`Budget`] is exhausted.
-    NoRoom,
+    OverBudget,
     /// The line has invalid UTF-8 at the zero-based byte offset `at`.
     NotUtf8 { at: usize },
     /// The line has a control character at byte offset `at`. Control characters in strings must be escaped.
@@ -65,9 +65,11 @@ impl fmt::Display for LineError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LineError::Io(error) => write!(f, "{error}"),
-            LineError::Cut => f.write_str("the connection closed before the final newline; the request was rejected"),
+            LineError::Truncated => {
+                f.write_str("the connection closed before the final newline; the request was rejected")
+            }
             LineError::TooLong(max_len) => write!(f, "the line is longer than {max_len} bytes"),
-            LineError::NoRoom => f.write_str("too many long requests at the same time; try again later"),
+            LineError::OverBudget => f.write_str("too many long requests at the same time; try again later"),
             LineError::NotUtf8 { at } => write!(f, "byte {at} of the line is not UTF-8"),
             LineError::Control { byte, at } => {
                 write!(
@@ -167,7 +169,7 @@ impl<R: Read> LineReader<R> {
 
     /// Creates a reader for lines of at most `max_len` bytes. Buffer space beyond the first 4 KiB counts against
     /// `budget`.
-    pub fn within(stream: R, max_len: usize, budget: &Arc<Budget>) -> LineReader<R> {
+    pub fn with_budget(stream: R, max_len: usize, budget: &Arc<Budget>) -> LineReader<R> {
         LineReader::with_limits(stream, max_len, Some(budget.clone()))
     }
 
@@ -231,9 +233,9 @@ impl<R: Read> LineReader<R> {
                 Progress::Complete { newline } => break newline,
 
                 // No complete line will come. That is an error only if a line has begun.
-                Progress::TooLong | Progress::StreamEnded if self.buffered().is_empty() => return Ok(Line::End),
+                Progress::TooLong | Progress::StreamEnded if self.buffered().is_empty() => return Ok(Line::Eof),
                 Progress::TooLong => return Err(LineError::TooLong(self.max_len)),
-                Progress::StreamEnded => return Err(LineError::Cut),
+                Progress::StreamEnded => return Err(LineError::Truncated),
             }
         };
 
@@ -337,7 +339,7 @@ impl<R: Read> LineReader<R> {
         // The initial buffer does not count against the budget.
         let extra_bytes = if size == 0 { 0 } else { new_size - size };
         if !budget.take(extra_bytes) {
-            return Err(LineError::NoRoom);
+            return Err(LineError::OverBudget);
         }
         self.reserved += extra_bytes;
 
@@ -440,8 +442,8 @@ mod tests {
             loop {
                 match reader.read() {
                     Ok(Line::Complete(line)) => received.push(line.to_string()),
-                    Ok(Line::End) => panic!("\"last\" has no newline"),
-                    Err(LineError::Cut) => break,
+                    Ok(Line::Eof) => panic!("\"last\" has no newline"),
+                    Err(LineError::Truncated) => break,
                     Err(LineError::Io(error)) => assert_eq!(error.kind(), io::ErrorKind::WouldBlock),
                     Err(error) => panic!("{error}"),
                 }
@@ -459,7 +461,7 @@ mod tests {
         assert_eq!(next_line(&mut reader), Ok(Line::Complete("b")));
         assert_eq!(next_line(&mut reader), Ok(Line::Complete("")));
         assert!(!reader.has_line());
-        assert!(matches!(reader.read(), Err(LineError::Cut)), "a partial line is an error");
+        assert!(matches!(reader.read(), Err(LineError::Truncated)), "a partial line is an error");
     }
 
     #[test]
@@ -525,20 +527,23 @@ mod tests {
         let budget = Budget::new(128 * 1024);
         let available = || budget.available.load(Ordering::Relaxed);
         let text = "x".repeat(50_000) + "\n";
-        let mut first = LineReader::within(text.as_bytes(), 100_000, &budget);
+        let mut first = LineReader::with_budget(text.as_bytes(), 100_000, &budget);
         assert!(matches!(first.read(), Ok(Line::Complete(line)) if line.len() == 50_000));
         assert_eq!(available(), 4 * 1024, "a buffer of 128 KiB, whose first 4 KiB are not reserved");
-        assert!(matches!(LineReader::within(text.as_bytes(), 100_000, &budget).read(), Err(LineError::NoRoom)));
-        let mut short_reader = LineReader::within(&b"a\nb\n"[..], 100_000, &budget);
+        assert!(matches!(
+            LineReader::with_budget(text.as_bytes(), 100_000, &budget).read(),
+            Err(LineError::OverBudget)
+        ));
+        let mut short_reader = LineReader::with_budget(&b"a\nb\n"[..], 100_000, &budget);
         assert_eq!(next_line(&mut short_reader), Ok(Line::Complete("a")), "a short line needs no budget");
-        assert_eq!(next_line(&mut first), Ok(Line::End));
+        assert_eq!(next_line(&mut first), Ok(Line::Eof));
         assert_eq!(available(), 128 * 1024, "nothing is reserved between lines");
-        let mut too_long = LineReader::within(text.as_bytes(), 40_000, &budget);
+        let mut too_long = LineReader::with_budget(text.as_bytes(), 40_000, &budget);
         assert_eq!(next_line(&mut too_long), Err("the line is longer than 40000 bytes".to_string()));
         drop(too_long);
         assert_eq!(available(), 128 * 1024);
         // A trusted peer does not use the budget.
-        let mut peer = LineReader::within(text.as_bytes(), 40_000, &budget);
+        let mut peer = LineReader::with_budget(text.as_bytes(), 40_000, &budget);
         peer.use_peer_limits();
         assert!(matches!(peer.read(), Ok(Line::Complete(_))));
         assert_eq!(available(), 128 * 1024);
@@ -549,7 +554,7 @@ mod tests {
     fn the_buffer_shrinks_after_a_long_line() {
         let text = "x".repeat(MAX_LINE_BYTES - 1) + "\ny\n";
         let mut reader = LineReader::new(text.as_bytes());
-        while !matches!(reader.read(), Ok(Line::End)) {}
+        while !matches!(reader.read(), Ok(Line::Eof)) {}
         assert!(reader.buffer.capacity() <= TRUSTED_IDLE_BYTES);
     }
 }

@@ -88,8 +88,8 @@ impl ReadResult {
                 Answer::Entry { id, text } => entries.push((*id, text.clone())),
                 Answer::Value(text) => values.push(text.clone()),
                 Answer::End { next, commit } if next > commit => return Ok(ReadResult::Log(entries)),
-                Answer::EndOfValues { next, total, changed, .. } if next > total => {
-                    return Ok(ReadResult::List(Some((*changed, values))));
+                Answer::EndOfValues { next, total, last_write, .. } if next > total => {
+                    return Ok(ReadResult::List(Some((*last_write, values))));
                 }
                 Answer::NoKey { .. } => return Ok(ReadResult::List(None)),
                 // Another kind of line, or the end of a page that is not the last.

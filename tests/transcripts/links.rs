@@ -109,7 +109,8 @@ impl Interpreter {
     fn deliver_first_bytes(&mut self, link: Direction) -> Result<(), String> {
         let first_message = self.cluster.in_flight.iter().find(|envelope| envelope.link == link);
         let first_message = first_message.ok_or("no message is in flight on this link")?;
-        let term = peer::arriving_term(first_message.line.as_bytes()).ok_or("the message is not from a leader")?;
+        let term =
+            peer::partial_message_term(first_message.line.as_bytes()).ok_or("the message is not from a leader")?;
 
         let (sender, receiver) = link;
         let input = Input::PartialMessage { from: self.cluster.hello(sender), term };

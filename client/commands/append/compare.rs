@@ -160,7 +160,7 @@ impl StoredData {
 
         // A read past the end of the list returns no values, but the list's length and the ID of its last change.
         let empty_page = self.read_page(Request::Get { key: key.clone(), from: MAX_NUMBER, local: false })?;
-        let Answer::EndOfValues { total: list_length, changed: last_change, .. } = empty_page.end else {
+        let Answer::EndOfValues { total: list_length, last_write: last_change, .. } = empty_page.end else {
             return Ok(wrong_key);
         };
         if last_change < last_line.id {
@@ -197,8 +197,8 @@ impl StoredData {
 
         while position <= list_length {
             let page = self.read_page(Request::Get { key: key.clone(), from: position, local: false })?;
-            let Answer::EndOfValues { changed, next: next_position, .. } = page.end else { return Ok(None) };
-            if changed != last_change || next_position <= position {
+            let Answer::EndOfValues { last_write, next: next_position, .. } = page.end else { return Ok(None) };
+            if last_write != last_change || next_position <= position {
                 return Ok(None);
             }
 

@@ -56,8 +56,8 @@ pub struct PausedTimers {
 impl PausedTimers {
     pub fn observe(&mut self, event: &Event) {
         let fault = parse_fault(event);
-        let pauses_timers = matches!(fault, Some(Fault::Timer { runs: false }));
-        let resumes_timers = matches!(fault, Some(Fault::Timer { runs: true } | Fault::Heal));
+        let pauses_timers = matches!(fault, Some(Fault::Timer { enabled: false }));
+        let resumes_timers = matches!(fault, Some(Fault::Timer { enabled: true } | Fault::Heal));
         let is_node_start = matches!(event.kind, EventKind::Start { .. });
 
         if pauses_timers {

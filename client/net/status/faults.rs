@@ -12,7 +12,7 @@ pub fn query_active_faults(connection: &mut Connection) -> Option<Vec<Fault>> {
     let mut faults = Vec::new();
     loop {
         match connection.receive(connection.request_timeout) {
-            Ok(Answer::InForce(fault)) => faults.push(fault),
+            Ok(Answer::ActiveFault(fault)) => faults.push(fault),
             Ok(Answer::EndOfFaults) => return Some(faults),
             Ok(_) | Err(_) => return None,
         }

@@ -21,7 +21,7 @@ use std::mem;
 use raft_lab::play::{Direction as Link, Members};
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::NodeStatus;
-use raft_lab::wire::fault::{Fault, Held};
+use raft_lab::wire::fault::{Fault, HoldAction};
 
 use super::harness::{Harness, ScenarioResult};
 use super::timers;
@@ -67,7 +67,7 @@ impl StoryFaults {
             return Ok(());
         }
         self.is_holding = true;
-        self.apply_to_held_messages(harness, Held::Hold, &self.all_links)
+        self.apply_to_held_messages(harness, HoldAction::Hold, &self.all_links)
     }
 
     /// Makes all nodes deliver their held messages, and all later ones.
@@ -76,7 +76,7 @@ impl StoryFaults {
             return Ok(());
         }
         self.is_holding = false;
-        self.apply_to_held_messages(harness, Held::Flow, &self.all_links)
+        self.apply_to_held_messages(harness, HoldAction::Flow, &self.all_links)
     }
 
     /// Records that the story makes `node` send messages. This determines the order of delivery in `deliver_all`.
@@ -107,7 +107,7 @@ impl StoryFaults {
         loop {
             let round_start = harness.next_line_index()?;
             // Limit this round to the messages that are held now. Replies to them wait for the next round.
-            self.apply_to_held_messages(harness, Held::Mark, &self.all_links)?;
+            self.apply_to_held_messages(harness, HoldAction::Mark, &self.all_links)?;
 
             let mut unvisited_links = self.all_links.clone();
             for &node in senders {
@@ -115,7 +115,7 @@ impl StoryFaults {
                     unvisited_links.into_iter().partition(|&(from, to)| from == node || to == node);
                 unvisited_links = other_links;
 
-                self.apply_to_held_messages(harness, Held::Pass, &node_links)?;
+                self.apply_to_held_messages(harness, HoldAction::Pass, &node_links)?;
                 harness.wait_until_idle()?;
             }
 
@@ -128,13 +128,13 @@ impl StoryFaults {
     /// Delivers the messages that are currently held on `links`.
     pub fn deliver_held(&self, harness: &Harness, links: &[Link]) -> ScenarioResult {
         self.limit_to_current_messages(harness, links)?;
-        self.apply_to_held_messages(harness, Held::Pass, links)
+        self.apply_to_held_messages(harness, HoldAction::Pass, links)
     }
 
     /// Drops the messages that are currently held on `links`.
     pub fn drop_held(&self, harness: &Harness, links: &[Link]) -> ScenarioResult {
         self.limit_to_current_messages(harness, links)?;
-        self.apply_to_held_messages(harness, Held::Lose, links)
+        self.apply_to_held_messages(harness, HoldAction::Lose, links)
     }
 
     /// Limits the next delivery or drop on `links` to the messages that are held now. This matters only for several
@@ -143,13 +143,13 @@ impl StoryFaults {
     fn limit_to_current_messages(&self, harness: &Harness, links: &[Link]) -> ScenarioResult {
         let senders: BTreeSet<NodeId> = links.iter().map(|&(from, _)| from).collect();
         if senders.len() > 1 {
-            self.apply_to_held_messages(harness, Held::Mark, links)?;
+            self.apply_to_held_messages(harness, HoldAction::Mark, links)?;
         }
         Ok(())
     }
 
     /// Tells the sender of each link to apply `action` to its messages on that link.
-    fn apply_to_held_messages(&self, harness: &Harness, action: Held, links: &[Link]) -> ScenarioResult {
+    fn apply_to_held_messages(&self, harness: &Harness, action: HoldAction, links: &[Link]) -> ScenarioResult {
         // The harness counts the nodes in `pending_kills` as stopped, but they can still deliver their messages.
         let mut senders = harness.running_nodes();
         senders.extend(&self.pending_kills);
@@ -158,7 +158,7 @@ impl StoryFaults {
         for sender in senders {
             let peers = receivers_of(sender, links);
             if !peers.is_empty() {
-                faults_by_node.push((sender, vec![Fault::Held { what: action, peers }]));
+                faults_by_node.push((sender, vec![Fault::Held { action, peers }]));
             }
         }
         harness.send_faults(&faults_by_node)
@@ -312,7 +312,7 @@ impl StoryFaults {
         // A restart clears a node's faults, so inject them again.
         timers::pause(harness, nodes)?;
         if self.is_holding {
-            self.apply_to_held_messages(harness, Held::Hold, &links)?;
+            self.apply_to_held_messages(harness, HoldAction::Hold, &links)?;
         }
         block(harness, &blocked_links)?;
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use raft_lab::play::Story;
 use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, Term, majority};
-use raft_lab::wire::fault::{Fault, Held};
+use raft_lab::wire::fault::{Fault, HoldAction};
 
 use super::harness::{Harness, Leader, POLL_INTERVAL, ScenarioError, ScenarioResult};
 use super::interpreter::Interpreter;
@@ -162,7 +162,7 @@ fn stop_holding_messages(harness: &Harness, nodes: &[NodeId]) -> ScenarioResult 
     let mut faults_by_node = Vec::new();
     for &node in nodes {
         let peers = harness.options.cluster.others(node).map(|(peer, _)| peer).collect();
-        let stop_holding = Fault::Held { what: Held::Flow, peers };
+        let stop_holding = Fault::Held { action: HoldAction::Flow, peers };
         faults_by_node.push((node, vec![stop_holding]));
     }
     harness.send_faults(&faults_by_node)

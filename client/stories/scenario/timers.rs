@@ -14,11 +14,11 @@ use super::harness::{Harness, POLL_INTERVAL, ScenarioResult};
 use super::received_lines::LineIndex;
 
 pub fn pause(harness: &Harness, nodes: &[NodeId]) -> ScenarioResult {
-    harness.send_fault(nodes, Fault::Timer { runs: false })
+    harness.send_fault(nodes, Fault::Timer { enabled: false })
 }
 
 fn resume(harness: &Harness, nodes: &[NodeId]) -> ScenarioResult {
-    harness.send_fault(nodes, Fault::Timer { runs: true })
+    harness.send_fault(nodes, Fault::Timer { enabled: true })
 }
 
 /// Lets the timers of all running nodes run for `duration`, and pauses them again.

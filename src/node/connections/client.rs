@@ -76,7 +76,7 @@ impl<'a> Client<'a> {
             // Ignore blank lines from interactive users.
             Ok(Line::Complete(line)) if line.trim().is_empty() => Ok(Next::ReadLine),
             Ok(Line::Complete(line)) => self.serve_request(line),
-            Ok(Line::End) => Ok(Next::Close),
+            Ok(Line::Eof) => Ok(Next::Close),
 
             // The client has stalled in the middle of a line.
             Err(LineError::Io(error)) if is_transient(&error) => {
@@ -167,7 +167,7 @@ impl<'a> Client<'a> {
                 }
             }
             // This is the line `ok fault`.
-            Reply::FaultAck(_) => self.push_line(&Answer::Faulted, started)?,
+            Reply::FaultAck(_) => self.push_line(&Answer::FaultInjected, started)?,
         }
         self.flush(started)?;
 

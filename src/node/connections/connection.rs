@@ -29,7 +29,7 @@ use crate::wire::MAX_REQUEST_BYTES;
 use crate::wire::client::{ErrorCode, UNFINISHED_LINE};
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
 use crate::wire::linger::linger;
-use crate::wire::peer::{arriving_term, decode, decode_hello};
+use crate::wire::peer::{decode, decode_hello, partial_message_term};
 use crate::wire::slots::Slot;
 use crate::wire::socket;
 
@@ -52,7 +52,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     };
 
     let deadline_reader = DeadlineReader::new(&conn.stream, slot);
-    let mut reader = LineReader::within(deadline_reader, MAX_REQUEST_BYTES, &conn.budgets.line_memory);
+    let mut reader = LineReader::with_budget(deadline_reader, MAX_REQUEST_BYTES, &conn.budgets.line_memory);
 
     // The first line identifies the protocol.
     buffer_first_line(&mut reader);
@@ -193,7 +193,7 @@ fn forward_messages(
                 continue;
             }
             // This finds a term only if the line so far is the start of an AppendEntries or InstallSnapshot.
-            if let Some(term) = arriving_term(reader.buffered()) {
+            if let Some(term) = partial_message_term(reader.buffered()) {
                 link.record_received();
                 link.forwarder.forward(&node.inbox, conn.id, *hello, Input::PartialMessage { from: *hello, term });
                 last_notice_at = Instant::now();
@@ -204,8 +204,8 @@ fn forward_messages(
         let line = match reader.read() {
             Ok(Line::Complete(line)) => line,
             Err(LineError::Io(error)) if is_within_line && is_transient(&error) => return Err(PeerError::TimedOut),
-            // A killed peer may leave a partial line (`Cut`), which is not an error.
-            Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => return Ok(()),
+            // A killed peer may leave a partial line (`Truncated`), which is not an error.
+            Ok(Line::Eof) | Err(LineError::Io(_) | LineError::Truncated) => return Ok(()),
             Err(error) => return Err(PeerError::Invalid(error.to_string())),
         };
 

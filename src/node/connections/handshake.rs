@@ -52,7 +52,7 @@ pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Res
 
     let line = match reader.read() {
         Ok(Line::Complete(line)) => line,
-        Ok(Line::End) => return Ok(None),
+        Ok(Line::Eof) => return Ok(None),
         Err(error) => return Err(bad_request(error.to_string())),
     };
     let hello = decode_hello(line).map_err(|error| bad_request(error.to_string()))?;

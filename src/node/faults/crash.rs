@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::node::shared::Shared;
 use crate::node::threads::fatal;
-use crate::wire::fault::MAX_ABSENCE;
+use crate::wire::fault::MAX_DOWNTIME;
 
 /// The exit code after `kill -9`, as shells and Docker show it.
 const KILLED_EXIT_CODE: i32 = 137;
@@ -52,8 +52,8 @@ pub fn sleep_if_restarted() -> Option<Duration> {
     let value = std::env::var(RESTART_DELAY_VAR).ok()?;
     let millis = value.parse().ok()?;
 
-    // `MAX_ABSENCE` is the longest downtime that a fault may request.
-    let delay = Duration::from_millis(millis).clamp(MIN_DOWNTIME, MAX_ABSENCE);
+    // `MAX_DOWNTIME` is the longest downtime that a fault may request.
+    let delay = Duration::from_millis(millis).clamp(MIN_DOWNTIME, MAX_DOWNTIME);
     thread::sleep(delay);
     Some(delay)
 }

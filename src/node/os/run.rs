@@ -90,8 +90,8 @@ impl RaftLoop<Os> {
     fn apply_fault_to_timers(&mut self, fault: &Fault) -> Result<(), DiskError> {
         match fault {
             Fault::Timeout => self.step(vec![Input::ElectionTimeout])?,
-            Fault::Timer { runs: false } => self.timers.stop(self.replica.io.now()),
-            Fault::Timer { runs: true } | Fault::Heal => self.timers.resume(&mut self.replica.io),
+            Fault::Timer { enabled: false } => self.timers.stop(self.replica.io.now()),
+            Fault::Timer { enabled: true } | Fault::Heal => self.timers.resume(&mut self.replica.io),
 
             // `faults::inject` handles these. `Held` holds back, delivers or drops outgoing messages.
             Fault::Cut { .. } | Fault::Delay { .. } | Fault::Loss { .. } | Fault::Held { .. } => {}

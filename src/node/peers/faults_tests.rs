@@ -7,7 +7,7 @@ use super::faults::LinkFaults;
 use super::link::MIN_CONNECTION_AGE;
 use super::tests::{MockPeer, NO_REPLY_TIMEOUT, append_entries, chunk, vote, wait_for};
 use crate::types::NodeId;
-use crate::wire::fault::{CutDirection, Fault, Held};
+use crate::wire::fault::{CutDirection, Fault, HoldAction};
 
 const PEER: NodeId = NodeId(2);
 
@@ -16,8 +16,8 @@ fn inject(peer: &MockPeer, fault: Fault) {
     peer.wait_until_idle();
 }
 
-fn held(what: Held) -> Fault {
-    Fault::Held { what, peers: vec![PEER] }
+fn held(action: HoldAction) -> Fault {
+    Fault::Held { action, peers: vec![PEER] }
 }
 
 fn cut_to_peer() -> Fault {
@@ -70,9 +70,9 @@ fn reply_timer_does_not_run_while_messages_are_held() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
     let _connection = peer.answer(peer.accept());
 
-    inject(&peer, held(Held::Hold));
+    inject(&peer, held(HoldAction::Hold));
     peer.link.send(append_entries(1, "é"), None);
-    inject(&peer, held(Held::Pass));
+    inject(&peer, held(HoldAction::Pass));
 
     assert!(!is_timer_running(&peer));
 }
@@ -81,13 +81,13 @@ fn reply_timer_does_not_run_while_messages_are_held() {
 fn held_messages_survive_a_reconnect_of_the_peer() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
     let mut connection = peer.answer(peer.accept());
-    inject(&peer, held(Held::Hold));
+    inject(&peer, held(HoldAction::Hold));
     peer.link.send(vote(1), None);
 
     // Without the fault, a connection of this age would be replaced.
     thread::sleep(MIN_CONNECTION_AGE + Duration::from_millis(100));
     peer.connect_back();
-    inject(&peer, held(Held::Pass));
+    inject(&peer, held(HoldAction::Pass));
 
     assert_eq!(peer.receive(&mut connection), vote(1));
 }
@@ -96,11 +96,11 @@ fn held_messages_survive_a_reconnect_of_the_peer() {
 fn cut_drops_a_message_that_was_held() {
     let peer = MockPeer::start(NO_REPLY_TIMEOUT);
     let mut connection = peer.answer(peer.accept());
-    inject(&peer, held(Held::Hold));
+    inject(&peer, held(HoldAction::Hold));
     peer.link.send(vote(1), None);
     peer.wait_until_idle();
 
-    for fault in [cut_to_peer(), held(Held::Pass), Fault::Heal] {
+    for fault in [cut_to_peer(), held(HoldAction::Pass), Fault::Heal] {
         inject(&peer, fault);
     }
     peer.link.send(vote(2), None);

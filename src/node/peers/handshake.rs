@@ -138,8 +138,8 @@ fn read_answer(stream: &TcpStream, address: SocketAddr) -> Result<String, Connec
             Err(ConnectError::answered(AnswerKind::UnfinishedLine, reason, &advice))
         }
 
-        // The connection has ended. `Cut` means that it ended within a line, as when the peer is killed.
-        Ok(Line::End) | Err(LineError::Io(_) | LineError::Cut) => {
+        // The connection has ended. `Truncated` means that it ended within a line, as when the peer is killed.
+        Ok(Line::Eof) | Err(LineError::Io(_) | LineError::Truncated) => {
             let reason = format!("{address}: closed before its hello");
             Err(ConnectError::unanswered(reason))
         }

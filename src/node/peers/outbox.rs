@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::disk::SnapshotFile;
 use crate::types::message::{Kind, Message, SendChunk};
 use crate::types::{DiskId, EntryId};
-use crate::wire::fault::Held;
+use crate::wire::fault::HoldAction;
 
 pub enum OutboxItem {
     Send(Outgoing),
@@ -22,7 +22,7 @@ pub enum OutboxItem {
     FaultsChanged,
     /// A client's command for the messages that a `hold` fault keeps back, such as to deliver or drop them. It affects
     /// only the messages queued before it.
-    HoldAction(Held),
+    HoldAction(HoldAction),
 }
 
 /// A message that waits to be sent.

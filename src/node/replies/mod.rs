@@ -67,7 +67,7 @@ impl WriterState {
                 }
             }
             // This is the line `ok fault`.
-            Reply::FaultAck(_) => self.buffer_line(&Answer::Faulted),
+            Reply::FaultAck(_) => self.buffer_line(&Answer::FaultInjected),
         }
         self.last_answered += 1;
     }

@@ -20,7 +20,7 @@ use super::instruction::{Instruction, StubBehaviour};
 use super::members::{Direction, Members, ReadClaim, error_text, split_list, split_words};
 use crate::text::{Tokens, nearest, number};
 use crate::types::{Command, KeyWrite, MAX_CLUSTER_SIZE, WriteKind};
-use crate::wire::fault::{MAX_ABSENCE, read_time};
+use crate::wire::fault::{MAX_DOWNTIME, read_time};
 
 impl<C: ReadClaim> Instruction<C> {
     /// Parses a line. `members` knows the nodes of the cluster, and parses the node and link arguments. `C` parses
@@ -153,7 +153,7 @@ fn parse_bug(number_text: &str) -> Result<Bug, String> {
 fn parse_duration(arguments: &str) -> Result<Duration, String> {
     let mut tokens = Tokens::new(arguments.trim());
     // The limit is the same as for a node's pause or downtime.
-    let duration = read_time(&mut tokens, MAX_ABSENCE).map_err(error_text)?;
+    let duration = read_time(&mut tokens, MAX_DOWNTIME).map_err(error_text)?;
     tokens.end().map_err(error_text)?;
     Ok(duration)
 }

@@ -63,7 +63,7 @@ impl LossCheck {
         };
         let expected_id = self.expected.id;
 
-        if let Answer::EndOfValues { changed: last_modification, .. } = reply.end {
+        if let Answer::EndOfValues { last_write: last_modification, .. } = reply.end {
             // The reply for a key names only the entry that modified it last, so a later entry is no sign of a loss.
             !is_same_or_later(last_modification, expected_id)
         } else if let Some(Answer::Entry { id, text }) = reply.items.first() {

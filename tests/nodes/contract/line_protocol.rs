@@ -157,7 +157,7 @@ fn request_without_its_newline_is_rejected() {
     let writes = ["append \"y\"", "put \"k\"", "append-to \"k\" \"b\"", "readmit node_1", "fault crash"];
     for request in writes.into_iter().chain(["log from=1", "get \"k\"", "status", "watch", "help", "hel"]) {
         let reply = send_and_close(&cluster, 1, request.as_bytes());
-        assert_eq!(reply, [format!("error bad-request {}", LineError::Cut)], "{request}");
+        assert_eq!(reply, [format!("error bad-request {}", LineError::Truncated)], "{request}");
     }
 
     let replies = send_and_close(&cluster, 1, b"log\nget \"k\"\n");

@@ -10,7 +10,7 @@
 
 use raft_lab::types::{EntryId, NodeId, Term, majority};
 use raft_lab::wire::client::NodeStatus;
-use raft_lab::wire::fault::{Fault, Held};
+use raft_lab::wire::fault::{Fault, HoldAction};
 
 use crate::net::status::{find_leader_status, is_connected_to, untrusted_nodes};
 
@@ -119,8 +119,10 @@ impl ClusterView<'_> {
 /// Returns whether the fault blocks all messages to or from `peer`, in at least one direction.
 fn blocks_link_to(fault: &Fault, peer: NodeId) -> bool {
     // `Held::Hold` queues the messages until the user releases them.
-    let blocks_all_messages =
-        matches!(fault, Fault::Cut { .. } | Fault::Loss { percent: 100, .. } | Fault::Held { what: Held::Hold, .. });
+    let blocks_all_messages = matches!(
+        fault,
+        Fault::Cut { .. } | Fault::Loss { percent: 100, .. } | Fault::Held { action: HoldAction::Hold, .. }
+    );
     blocks_all_messages && fault.peers().contains(&peer)
 }
 

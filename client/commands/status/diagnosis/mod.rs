@@ -135,7 +135,7 @@ fn describe_needed_election(cluster: &ClusterView) -> Option<String> {
     }
 
     // The user has run `client fault N timer off` for each node that could win.
-    let paused_timers = Fault::Timer { runs: false };
+    let paused_timers = Fault::Timer { enabled: false };
     if electable_nodes.iter().all(|node| cluster.faults(*node).contains(&paused_timers)) {
         let node_list = join_nodes(&electable_nodes);
         return Some(format!("Cannot commit: an election is needed, but the timers of {node_list} are paused."));
