@@ -182,12 +182,12 @@ fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result
 
     let pre_vote = values.parse("--pre-vote", parse_on_off)?;
     let snapshot_log_bytes =
-        values.parse("--snapshot-log-bytes", |value| whole_number(value, SNAPSHOT_LOG_LIMITS_BYTES, "bytes"))?;
+        values.parse("--snapshot-log-bytes", |value| parse_in_range(value, SNAPSHOT_LOG_LIMITS_BYTES, "bytes"))?;
     let color = resolve_color(values, no_color)?;
     let faults = values.parse("--faults", parse_on_off)?;
     let marks = values.parse("--marks", parse_on_off)?;
     let runs_dir = values.parse_optional("--runs-dir", parse_directory)?;
-    let run_number = values.parse_optional("--join-run", |value| whole_number(value, 1..=MAX_NUMBER, "a number"))?;
+    let run_number = values.parse_optional("--join-run", |value| parse_in_range(value, 1..=MAX_NUMBER, "a number"))?;
     if run_number.is_some() && runs_dir.is_none() {
         return Err(format!("{} needs --runs-dir (RUNS_DIR)", values.source("--join-run")));
     }
@@ -264,7 +264,7 @@ fn default_listen_address(cluster: &Cluster, id: NodeId) -> String {
 /// Returns the heartbeat interval, which must be less than half of the minimum election timeout.
 fn resolve_heartbeat_ms(values: &RawValues, min_timeout_ms: u64) -> Result<u64, String> {
     let heartbeat_ms =
-        values.parse("--heartbeat-interval-ms", |value| whole_number(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
+        values.parse("--heartbeat-interval-ms", |value| parse_in_range(value, HEARTBEAT_LIMITS_MS, "milliseconds"))?;
 
     if heartbeat_ms * 2 >= min_timeout_ms {
         let heartbeat_source = values.source("--heartbeat-interval-ms");
@@ -334,7 +334,7 @@ pub fn parse_on_off(value: &str) -> Result<bool, String> {
 }
 
 /// Parses an integer within `limits`. `unit` names its unit in the error message.
-pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Result<u64, String> {
+pub fn parse_in_range(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Result<u64, String> {
     match number(value) {
         Some(parsed) if limits.contains(&parsed) => Ok(parsed),
         _ => {
@@ -346,7 +346,7 @@ pub fn whole_number(value: &str, limits: RangeInclusive<u64>, unit: &str) -> Res
 
 impl Settings {
     /// Returns the subset of the settings that a node prints in its first log line (START).
-    pub fn summary(&self) -> StartSettings {
+    pub fn start_settings(&self) -> StartSettings {
         StartSettings::Known {
             election_timeout: self.election_timeout,
             heartbeat_interval: self.heartbeat_interval,
@@ -360,7 +360,7 @@ impl Settings {
         let size = self.cluster.size();
         let noun = if size == 1 { "node" } else { "nodes" };
         let pre_vote = if self.pre_vote { "on" } else { "off" };
-        let summary = self.summary();
+        let summary = self.start_settings();
         format!("{size} {noun}, pre-vote {pre_vote}\n{summary}, snapshot at {} bytes\n", self.snapshot_log_bytes)
     }
 }

@@ -21,7 +21,7 @@ fn defaults_match_the_lab() {
     assert_eq!(settings.cluster, Cluster::of_size(3).unwrap());
     assert_eq!(settings.listen, "0.0.0.0:1234");
     assert_eq!(settings.data_dir, PathBuf::from("data/node_2"));
-    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off");
+    assert_eq!(settings.start_settings().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off");
     assert!(!settings.pre_vote && !settings.faults && !settings.stop_with_stdin);
     assert_eq!((settings.color, settings.snapshot_log_bytes), (Color::Auto, 4 * 1024 * 1024));
 }
@@ -48,7 +48,7 @@ fn flags_override_variables_and_empty_variables_are_unset() {
     assert_eq!(parse_settings(&["1", "--color=always"], &no_color_env).color, Color::Always);
     assert_eq!(parse_settings(&["1", "--color=auto"], &no_color_env).color, Color::Never);
     assert!(settings.stop_with_stdin && settings.faults);
-    assert_eq!(settings.summary().to_string(), "election timeout 6-10 s, heartbeat every 2 s, faults on");
+    assert_eq!(settings.start_settings().to_string(), "election timeout 6-10 s, heartbeat every 2 s, faults on");
 }
 
 #[test]
@@ -56,7 +56,10 @@ fn peers_set_the_addresses_and_the_listen_port() {
     let settings = parse_settings(&["1", "--peers", "1=127.0.0.1:7001,2=127.0.0.1:7002"], &[]);
     assert_eq!((settings.cluster.size(), settings.listen.as_str()), (2, "127.0.0.1:7001"));
     let settings = parse_settings(&["1", "--election-timeout-ms=150-300", "--heartbeat-interval-ms=50"], &[]);
-    assert_eq!(settings.summary().to_string(), "election timeout 150-300 ms, heartbeat every 50 ms, pre-vote off");
+    assert_eq!(
+        settings.start_settings().to_string(),
+        "election timeout 150-300 ms, heartbeat every 50 ms, pre-vote off"
+    );
     assert_eq!(
         parse_settings(&["1", "--snapshot-log-bytes=256"], &[("SNAPSHOT_LOG_BYTES", "1")]).snapshot_log_bytes,
         256

@@ -78,7 +78,7 @@ fn print_introduction(
 
     // Omit "faults on" from the summary, because that is true of every scenario.
     let shown_settings = Settings { faults: false, ..settings.clone() };
-    narrator.print_paragraph(&format!("Settings: {} nodes, {}.", scenario.size, shown_settings.summary()))
+    narrator.print_paragraph(&format!("Settings: {} nodes, {}.", scenario.size, shown_settings.start_settings()))
 }
 
 /// Connects to the user's running cluster, or creates a temporary cluster whose nodes are not started yet.

@@ -78,7 +78,7 @@ impl Arguments {
 
 /// Parses `text` as an integer from `min` to `max`. `name` identifies the value in the error message.
 pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, Failure> {
-    let message_with_range = match settings::node::whole_number(text, min..=max, "a number") {
+    let message_with_range = match settings::node::parse_in_range(text, min..=max, "a number") {
         Ok(number) => return Ok(number),
         Err(message) => message,
     };
