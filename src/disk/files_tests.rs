@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use super::log_text::checksum_up_to;
 use super::tests::{TempDir, entry, read_trimmed, vote};
 use super::{DiskError, Opened, Published, Received, ReceivedSnapshot, Receiver, SnapshotFile, SnapshotJob, Wal};
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::store::snapshot;
 use crate::test_util::{assert_linear_time, cpu_time};
 use crate::types::message::StoreChunk;
@@ -75,8 +75,8 @@ impl History {
     }
 
     /// Returns the state machine after applying the entries up to `index`.
-    pub(super) fn store(&self, index: u64) -> Store {
-        let mut store = Store::new();
+    pub(super) fn store(&self, index: u64) -> KvStore {
+        let mut store = KvStore::new();
         for entry in &self.0.entries[..index as usize] {
             store.apply(entry);
         }
@@ -98,7 +98,7 @@ impl History {
         assert_eq!(meta, (base > 0).then(|| self.snapshot(base).0));
     }
 
-    pub(super) fn assert_state(&self, actual: &Persistent, store: &Store, base: u64) {
+    pub(super) fn assert_state(&self, actual: &Persistent, store: &KvStore, base: u64) {
         let mut expected = self.0.clone();
         if base > 0 {
             expected.compact(expected.entry(base).unwrap().id, self.checksum(base));
@@ -373,7 +373,7 @@ fn a_long_history_of_many_files_is_opened_in_linear_time() {
             let batch: Vec<Record> = (last - 3..=last).map(|index| entry(index, 1, &text)).collect();
             history.append(&mut wal, &batch);
             // The snapshot job is dropped, so all log files are kept.
-            wal.rotate(&history.opening_records(last - 2), Store::new()).unwrap();
+            wal.rotate(&history.opening_records(last - 2), KvStore::new()).unwrap();
         }
         drop(wal);
         let start = cpu_time();

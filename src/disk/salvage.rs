@@ -14,7 +14,7 @@ use super::log_line::{RecordPosition, check_line, find_later_record};
 use super::log_text::{FIRST_BATCH, FIRST_FILE, LogEnd, trim_trailing_nuls, wal_name};
 use super::record::{Owner, WalLine, parse_line};
 use super::{committed, format};
-use crate::store::{Store, snapshot};
+use crate::store::{KvStore, snapshot};
 use crate::types::{Persistent, Record, SnapshotMeta};
 
 /// The intact contents of one data directory.
@@ -32,7 +32,7 @@ pub struct Salvaged {
 pub struct Snapshot {
     pub dir: Arc<Path>,
     pub meta: SnapshotMeta,
-    pub store: Store,
+    pub store: KvStore,
 }
 
 /// The intact lines of a series of log files.

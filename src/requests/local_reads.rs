@@ -9,20 +9,20 @@ use std::time::Duration;
 
 use super::questions::{self, Lines};
 use crate::raft::{LocalReadError, Raft};
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::wire::client::{Answer, Request};
 
 /// The state for serving `local` reads.
 #[derive(Default)]
 pub struct LocalReads {
     /// A copy that is ahead of the store, created on demand. It is cheap, because the two share their data.
-    store_copy: Option<Store>,
+    store_copy: Option<KvStore>,
 }
 
 impl LocalReads {
     /// Returns one page of the response to a local `log`, `get` or `keys` request. `since_contact` is the time since
     /// the last contact with a leader or, on a leader, with a majority.
-    pub fn page(&mut self, request: &Request, raft: &Raft, store: &Store, since_contact: Option<Duration>) -> Lines {
+    pub fn page(&mut self, request: &Request, raft: &Raft, store: &KvStore, since_contact: Option<Duration>) -> Lines {
         if let Some(error) = raft.local_read_error() {
             return questions::single_line(refusal_for(error));
         }
@@ -43,7 +43,7 @@ impl LocalReads {
 
     /// Removes and returns the copy if the store has caught up with it. Freeing a large copy takes time, so the caller
     /// may want to do that on another thread.
-    pub fn take_outdated(&mut self, store: &Store) -> Option<Store> {
+    pub fn take_outdated(&mut self, store: &KvStore) -> Option<KvStore> {
         self.store_copy.take_if(|store_copy| store_copy.last_applied() <= store.last_applied())
     }
 }

@@ -202,15 +202,15 @@ impl<C> Requests<C> {
         let answer = match outcome {
             // `Appended` is the answer to every successful write. If its session has already applied the write, the id
             // is that of the earlier entry.
-            Applied::Ok(id) | Applied::Readmitted(id) | Applied::Repeated(id) => Answer::Appended(id),
+            Applied::Ok(id) | Applied::Readmitted(id) | Applied::Duplicate(id) => Answer::Appended(id),
             Applied::Full { .. } => Answer::error(ErrorCode::Full, &outcome.to_string()),
-            Applied::Gap { expected } => {
+            Applied::SequenceGap { expected } => {
                 let text = "a session's requests must be numbered without gaps";
                 Answer::error(ErrorCode::SessionGap { expected }, text)
             }
-            Applied::Expired => Answer::error(ErrorCode::SessionExpired, &outcome.to_string()),
+            Applied::SessionExpired => Answer::error(ErrorCode::SessionExpired, &outcome.to_string()),
             // A retry whose result is no longer cached.
-            Applied::Forgotten => Answer::error(ErrorCode::SessionForgotten, &outcome.to_string()),
+            Applied::ResultForgotten => Answer::error(ErrorCode::SessionForgotten, &outcome.to_string()),
             Applied::Noop => Answer::error(ErrorCode::BadRequest, "a no-op is not a valid request"),
         };
         Some(pending.respond(answer))

@@ -1,13 +1,13 @@
 //! Answers the requests that change nothing: `status`, `session`, and the reads `log`, `get` and `keys`.
 //!
-//! The state machine (`Store`) maps each key to a list of strings. `get` reads one list, `keys` lists the keys, and
+//! The state machine (`KvStore`) maps each key to a list of strings. `get` reads one list, `keys` lists the keys, and
 //! `log` reads the strings that clients have added with `append`.
 
 use std::iter;
 use std::time::Duration;
 
 use crate::raft::Raft;
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::types::{ClientId, Index};
 use crate::wire::client::{
     Answer, ErrorCode, Freshness, GET_PAGE, KEYS_PAGE, LOG_PAGE, NodeStatus, PAGE_BYTES, Request,
@@ -40,7 +40,7 @@ pub struct Metrics {
 }
 
 /// Returns the response to `status`.
-pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
+pub fn status(raft: &Raft, store: &KvStore, metrics: &Metrics) -> NodeStatus {
     // The *hello* is the line with which a node introduces itself to its peers. It has its id and the cluster size.
     let hello = raft.hello();
     let last = raft.log().last();
@@ -61,7 +61,7 @@ pub fn status(raft: &Raft, store: &Store, metrics: &Metrics) -> NodeStatus {
         log_len: last.index - snapshot.index,
         log_bytes: metrics.log_bytes,
         snapshot_bytes: raft.snapshot().map_or(0, |meta| meta.bytes),
-        keys: store.keys_len() as u64,
+        keys: store.key_count() as u64,
         peers: raft.connections(),
         progress: raft.progress(),
         heard: metrics.heard,
@@ -95,7 +95,7 @@ pub fn session(last_applied: Index, nonce: u64) -> Answer {
 /// has a line for each item, and a last line that says where the next page starts.
 ///
 /// `since_contact` is the time since the last contact with a leader or, on a leader, with a majority.
-pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -> Lines {
+pub fn page(request: &Request, store: &KvStore, since_contact: Option<Duration>) -> Lines {
     // Tells the client how up to date the result is.
     let freshness = Freshness { applied: store.last_applied(), heard: since_contact };
 
@@ -115,7 +115,8 @@ pub fn page(request: &Request, store: &Store, since_contact: Option<Duration>) -
                 return single_line(Answer::NoKey { key: key.clone(), freshness });
             };
             let lines = page.values.into_iter().map(Answer::Value);
-            let end = Answer::EndOfValues { next: page.next, total: page.total, last_write: page.changed, freshness };
+            let end =
+                Answer::EndOfValues { next: page.next, total: page.total, last_write: page.last_write, freshness };
             Box::new(lines.chain([end]))
         }
 

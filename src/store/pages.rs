@@ -2,12 +2,12 @@
 //! page is limited by its number of items, and by the size of its strings in the response (their *encoded bytes*).
 //!
 //! The store maps keys to lists of strings. The list under [`LOG_KEY`], called the *string log*, holds the strings of
-//! `append` requests. It is stored separately in `Store::strings`, and can also be read by Raft log index.
+//! `append` requests. It is stored separately in `KvStore::strings`, and can also be read by Raft log index.
 
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::Store;
+use super::KvStore;
 use crate::text::quoted_len;
 use crate::types::{EntryId, Index, LOG_KEY};
 
@@ -15,7 +15,7 @@ use crate::types::{EntryId, Index, LOG_KEY};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPage {
     pub strings: Vec<(EntryId, Arc<str>)>,
-    /// The log index at which the next page starts. Greater than [`Store::last_applied`] if this is currently the last
+    /// The log index at which the next page starts. Greater than [`KvStore::last_applied`] if this is currently the last
     /// page.
     pub next: Index,
 }
@@ -29,14 +29,14 @@ pub struct ListPage {
     /// The number of strings in the whole list.
     pub total: u64,
     /// The last entry that changed the list. Two pages come from the same version of the list if this id is equal.
-    pub changed: EntryId,
+    pub last_write: EntryId,
 }
 
 impl ListPage {
     /// Creates a page whose `values` start at the one-based position `from`.
-    fn new(values: Vec<Arc<str>>, from: u64, total: usize, changed: EntryId) -> ListPage {
+    fn new(values: Vec<Arc<str>>, from: u64, total: usize, last_write: EntryId) -> ListPage {
         let next = from + values.len() as u64;
-        ListPage { values, next, total: total as u64, changed }
+        ListPage { values, next, total: total as u64, last_write }
     }
 }
 
@@ -49,7 +49,7 @@ pub struct KeysPage {
     pub next: Option<Arc<str>>,
 }
 
-impl Store {
+impl KvStore {
     /// Returns a page of the string log, starting at log index `from`, with at most `max_count` strings and `max_bytes`
     /// encoded bytes.
     ///
@@ -91,16 +91,16 @@ impl Store {
         let start = usize::try_from(from - 1).unwrap_or(usize::MAX);
 
         if key == LOG_KEY {
-            let (changed, _) = self.strings.last()?;
+            let (last_write, _) = self.strings.last()?;
             let count = count_fitting(self.strings.texts_from(start), max_count, max_bytes);
             let values = self.strings.texts_from(start).take(count).cloned().collect();
-            Some(ListPage::new(values, from, self.strings.len(), *changed))
+            Some(ListPage::new(values, from, self.strings.len(), *last_write))
         } else {
             let list = self.lists.get(key)?;
             let rest = list.values.get(start..).unwrap_or(&[]);
             let count = count_fitting(rest.iter(), max_count, max_bytes);
             let values = rest[..count].to_vec();
-            Some(ListPage::new(values, from, list.values.len(), list.changed))
+            Some(ListPage::new(values, from, list.values.len(), list.last_write))
         }
     }
 

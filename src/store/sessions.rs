@@ -4,7 +4,7 @@
 //!
 //! A client numbers its requests 1, 2, 3 …, and a retry reuses the original number. The store applies only a session's
 //! next sequence number. For an earlier number it returns the cached result. It rejects a later number, because the
-//! preceding request is missing and may still arrive. The store caches the last [`SESSION_ANSWERS`] results of each
+//! preceding request is missing and may still arrive. The store caches the last [`MAX_CACHED_RESULTS`] results of each
 //! session, so a client may have that many requests in flight.
 //!
 //! A write rejected by a size limit still consumes its number. Once the client has been told that nothing was written,
@@ -31,7 +31,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::applied::Applied;
-use super::limits::{MAX_SESSIONS, SESSION_ANSWERS};
+use super::limits::{MAX_CACHED_RESULTS, MAX_SESSIONS};
 use crate::types::{ClientId, EntryId, Index, Session};
 
 /// The deduplication state of one session.
@@ -39,11 +39,11 @@ use crate::types::{ClientId, EntryId, Index, Session};
 pub struct SessionState {
     /// The sequence number of the last request that was applied, or rejected by a size limit.
     pub last_seq: u64,
-    /// The entries that handled the most recent requests, oldest first, and at most [`SESSION_ANSWERS`]. They serve as
+    /// The entries that handled the most recent requests, oldest first, and at most [`MAX_CACHED_RESULTS`]. They serve as
     /// the cached results, because the answer to a write is the id of its entry.
-    pub answers: VecDeque<EntryId>,
-    /// The indexes of those entries in `answers` whose result was [`Applied::Full`]: a size limit rejected the write.
-    pub full: BTreeSet<Index>,
+    pub results: VecDeque<EntryId>,
+    /// The indexes of those entries in `results` whose result was [`Applied::Full`]: a size limit rejected the write.
+    pub rejected_as_full: BTreeSet<Index>,
     /// The index of the last entry that used the session.
     pub last_used: Index,
 }
@@ -52,30 +52,30 @@ impl SessionState {
     /// Returns the result for a retry of request `seq`, which must be at most `last_seq`.
     fn result_of_retry(&self, seq: u64) -> Applied {
         // Count from the end: if `last_seq` is 9, request 9 has the last answer (age 0), and request 7 has age 2.
-        let Ok(age) = usize::try_from(self.last_seq - seq) else { return Applied::Forgotten };
-        match self.answers.iter().rev().nth(age) {
-            Some(&id) if self.full.contains(&id.index) => Applied::Full { id },
-            Some(&id) => Applied::Repeated(id),
+        let Ok(age) = usize::try_from(self.last_seq - seq) else { return Applied::ResultForgotten };
+        match self.results.iter().rev().nth(age) {
+            Some(&id) if self.rejected_as_full.contains(&id.index) => Applied::Full { id },
+            Some(&id) => Applied::Duplicate(id),
             // The request was handled earlier, but its result is no longer cached.
-            None => Applied::Forgotten,
+            None => Applied::ResultForgotten,
         }
     }
 
     /// Caches the result of entry `id`, if necessary in place of the oldest one.
     fn cache_result(&mut self, id: EntryId, result: Applied) {
-        if self.answers.len() == SESSION_ANSWERS {
+        if self.results.len() == MAX_CACHED_RESULTS {
             self.forget_oldest_result();
         }
 
-        self.answers.push_back(id);
+        self.results.push_back(id);
         if matches!(result, Applied::Full { .. }) {
-            self.full.insert(id.index);
+            self.rejected_as_full.insert(id.index);
         }
     }
 
     fn forget_oldest_result(&mut self) {
-        let Some(oldest) = self.answers.pop_front() else { return };
-        self.full.remove(&oldest.index);
+        let Some(oldest) = self.results.pop_front() else { return };
+        self.rejected_as_full.remove(&oldest.index);
     }
 }
 
@@ -114,7 +114,7 @@ impl Sessions {
             Decision::Apply
         } else if seq == 0 || seq > expected {
             // The request skips a number, or is invalid because numbers start at 1.
-            Decision::Skip(Applied::Gap { expected })
+            Decision::Skip(Applied::SequenceGap { expected })
         } else {
             Decision::Skip(state.result_of_retry(seq))
         }
@@ -129,11 +129,11 @@ impl Sessions {
         let is_impossible = born >= id.index;
 
         if may_be_evicted || is_impossible {
-            Decision::Skip(Applied::Expired)
+            Decision::Skip(Applied::SessionExpired)
         } else if session.seq == 1 {
             Decision::Apply
         } else {
-            Decision::Skip(Applied::Gap { expected: 1 })
+            Decision::Skip(Applied::SequenceGap { expected: 1 })
         }
     }
 
@@ -148,8 +148,8 @@ impl Sessions {
 
         let state = self.states.entry(session.client).or_insert_with(|| SessionState {
             last_seq: 0,
-            answers: VecDeque::new(),
-            full: BTreeSet::new(),
+            results: VecDeque::new(),
+            rejected_as_full: BTreeSet::new(),
             last_used: id.index,
         });
         state.last_seq = session.seq;

@@ -1,4 +1,4 @@
-//! The snapshot format (§7): the whole state machine (a [`Store`]) as lines of text. The same text is stored on disk
+//! The snapshot format (§7): the whole state machine (a [`KvStore`]) as lines of text. The same text is stored on disk
 //! and sent to followers. Entry ids are written as `index@term`.
 //!
 //! ```text
@@ -25,9 +25,9 @@
 //!   data, `readmitted_by` is the entry that readmitted it. Otherwise it is `0@0`.
 //! - The store maps keys to lists of strings. The `string` lines hold the list of the special key `log`, each string
 //!   with the entry that added it.
-//! - In a `key` line, `changed` is the last entry that changed the list.
+//! - In a `key` line, `last_write` is the last entry that changed the list.
 //! - A `session` line holds the state that detects one client's retries. `last` is the last sequence number, and `used`
-//!   is the index of the last entry that used the session. The cached results (`answers` in the code) follow, oldest
+//!   is the index of the last entry that used the session. The cached results (`results` in the code) follow, oldest
 //!   first. Each is the entry that applied the request, with the prefix `full=` if a size limit rejected it.
 //! - The last line gives the number of lines, including itself, and the CRC-32 of all preceding lines.
 //!
@@ -40,9 +40,9 @@ use std::fmt;
 use std::io::{self, BufRead, Read, Write};
 use std::sync::Arc;
 
-use super::limits::SESSION_ANSWERS;
-use super::restore::Restore;
-use super::{SessionState, Store};
+use super::builder::StoreBuilder;
+use super::limits::MAX_CACHED_RESULTS;
+use super::{KvStore, SessionState};
 use crate::text::checksum::crc32;
 use crate::text::{TextError, Tokens, push_quoted, quote};
 use crate::types::field::{parse_entry_id, push_id, read_real_id};
@@ -58,14 +58,14 @@ const WRITE_BYTES: usize = 64 * 1024;
 /// In a quoted string, an escape sequence replaces one byte with at most this many.
 const MAX_ESCAPED_BYTES: usize = 6;
 /// The maximum length of a session's cached result: ` full=` and an id with two 16-digit numbers.
-const MAX_ANSWER_BYTES: usize = 39;
+const MAX_RESULT_BYTES: usize = 39;
 /// Enough room for the other words and numbers of a line.
 const LINE_OVERHEAD_BYTES: usize = 256;
 
 // `read` rejects lines longer than `MAX_LINE_BYTES`, so the longest string and the longest session must fit in one.
 // `const _` makes the compiler check an assertion.
 const _: () = assert!(MAX_ESCAPED_BYTES * (MAX_TEXT_BYTES + MAX_KEY_BYTES) + LINE_OVERHEAD_BYTES <= MAX_LINE_BYTES);
-const _: () = assert!(SESSION_ANSWERS * MAX_ANSWER_BYTES + LINE_OVERHEAD_BYTES <= MAX_LINE_BYTES);
+const _: () = assert!(MAX_CACHED_RESULTS * MAX_RESULT_BYTES + LINE_OVERHEAD_BYTES <= MAX_LINE_BYTES);
 
 /// An error in reading a snapshot.
 #[derive(Debug)]
@@ -73,14 +73,14 @@ pub enum SnapshotError {
     /// The input could not be read.
     Io(io::Error),
     /// The snapshot is malformed. `line` starts at 1, and `why` describes the problem.
-    Wrong { line: u64, why: String },
+    Corrupt { line: u64, reason: String },
 }
 
 impl fmt::Display for SnapshotError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             SnapshotError::Io(error) => write!(f, "{error}"),
-            SnapshotError::Wrong { line, why } => write!(f, "line {line} of the snapshot: {why}"),
+            SnapshotError::Corrupt { line, reason } => write!(f, "line {line} of the snapshot: {reason}"),
         }
     }
 }
@@ -89,7 +89,7 @@ impl std::error::Error for SnapshotError {}
 
 /// Writes a snapshot of `store`, whose last applied entry must be `last`. `sum` is the log's running checksum up to
 /// that entry. Does not sync.
-pub fn write(store: &Store, last: EntryId, checksum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
+pub fn write(store: &KvStore, last: EntryId, checksum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
     assert_eq!(store.last_applied(), last.index, "the store is not the one through {last}");
 
     let mut writer = SnapshotWriter { out, buffer: String::new(), lines: 0, bytes: 0, crc: 0 };
@@ -100,7 +100,7 @@ pub fn write(store: &Store, last: EntryId, checksum: u32, out: &mut impl Write) 
     Ok(SnapshotMeta { last, checksum, bytes: writer.bytes, crc: writer.crc })
 }
 
-fn write_header(writer: &mut SnapshotWriter<impl Write>, store: &Store, last: EntryId, sum: u32) -> io::Result<()> {
+fn write_header(writer: &mut SnapshotWriter<impl Write>, store: &KvStore, last: EntryId, sum: u32) -> io::Result<()> {
     let evicted = store.evicted_through();
     let clusters = if store.identity().cluster.is_some() { 1 } else { 0 };
     let disks = store.identity().disks.len();
@@ -115,7 +115,7 @@ fn write_header(writer: &mut SnapshotWriter<impl Write>, store: &Store, last: En
 }
 
 /// Writes all lines between the header and the last line.
-fn write_items(writer: &mut SnapshotWriter<impl Write>, store: &Store) -> io::Result<()> {
+fn write_items(writer: &mut SnapshotWriter<impl Write>, store: &KvStore) -> io::Result<()> {
     let Identity { cluster, disks } = store.identity();
     if let Some(cluster) = cluster {
         writer.write_line(format_args!("cluster={cluster}"))?;
@@ -132,9 +132,9 @@ fn write_items(writer: &mut SnapshotWriter<impl Write>, store: &Store) -> io::Re
 
     for (key, list) in store.lists() {
         let quoted_key = quote(key);
-        let changed = list.changed();
+        let last_write = list.last_write();
         let value_count = list.values().len();
-        writer.write_line(format_args!("key {quoted_key} changed={changed} values={value_count}"))?;
+        writer.write_line(format_args!("key {quoted_key} changed={last_write} values={value_count}"))?;
 
         for value in list.values() {
             writer.buffer.push_str("value");
@@ -144,17 +144,17 @@ fn write_items(writer: &mut SnapshotWriter<impl Write>, store: &Store) -> io::Re
 
     for (client, state) in store.session_states() {
         let SessionState { last_seq, last_used, .. } = state;
-        let answers = format_answers(state);
-        writer.write_line(format_args!("session {client} last={last_seq} used={last_used}{answers}"))?;
+        let results = format_results(state);
+        writer.write_line(format_args!("session {client} last={last_seq} used={last_used}{results}"))?;
     }
     Ok(())
 }
 
 /// Formats the cached results of a session, each with a leading space.
-fn format_answers(state: &SessionState) -> String {
+fn format_results(state: &SessionState) -> String {
     let mut text = String::new();
-    for id in &state.answers {
-        let prefix = if state.full.contains(&id.index) { "full=" } else { "" };
+    for id in &state.results {
+        let prefix = if state.rejected_as_full.contains(&id.index) { "full=" } else { "" };
         text.push_str(&format!(" {prefix}{id}"));
     }
     text
@@ -218,7 +218,7 @@ impl<W: Write> SnapshotWriter<'_, W> {
 }
 
 /// Reads a snapshot up to the end of the input. Rejects anything that [`write()`] cannot have produced.
-pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotError> {
+pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, KvStore), SnapshotError> {
     let mut reader = SnapshotReader { input, line: Vec::new(), lines: 0, bytes: 0, crc: 0, crc_before_line: 0 };
     let header = reader.parse_line(read_header)?;
     let store = read_items(&mut reader, &header)?;
@@ -231,49 +231,49 @@ pub fn read(input: &mut impl BufRead) -> Result<(SnapshotMeta, Store), SnapshotE
     }
     reader.expect_eof()?;
 
-    let meta = SnapshotMeta { last: header.last, checksum: header.sum, bytes: reader.bytes, crc: reader.crc };
+    let meta = SnapshotMeta { last: header.last, checksum: header.checksum, bytes: reader.bytes, crc: reader.crc };
     Ok((meta, store))
 }
 
 /// Reads the items that `header` announces, and builds a store from them.
-fn read_items(reader: &mut SnapshotReader<impl BufRead>, header: &Header) -> Result<Store, SnapshotError> {
-    // `Restore` validates each item, and `reader.error` adds the line number to its message.
-    let mut restore = Restore::new(header.last, header.evicted).map_err(|why| reader.error(why))?;
+fn read_items(reader: &mut SnapshotReader<impl BufRead>, header: &Header) -> Result<KvStore, SnapshotError> {
+    // `StoreBuilder` validates each item, and `reader.error` adds the line number to its message.
+    let mut builder = StoreBuilder::new(header.last, header.evicted).map_err(|why| reader.error(why))?;
 
     if header.clusters > 1 {
         return Err(reader.error("a store is of one cluster"));
     }
     if header.clusters == 1 {
         let cluster = reader.parse_line(|tokens| tokens.field("cluster="))?;
-        restore.cluster(cluster);
+        builder.cluster(cluster);
     }
 
     for _ in 0..header.disks {
         let (node, disk) = reader.parse_line(read_disk_line)?;
-        restore.disk(node, disk).map_err(|why| reader.error(why))?;
+        builder.disk(node, disk).map_err(|why| reader.error(why))?;
     }
 
     for _ in 0..header.strings {
         let (id, text) = reader.parse_line(read_string_line)?;
-        restore.string(id, text).map_err(|why| reader.error(why))?;
+        builder.string(id, text).map_err(|why| reader.error(why))?;
     }
 
     for _ in 0..header.keys {
-        let KeyLine { key, changed, value_count } = reader.parse_line(read_key_line)?;
-        restore.key(key, changed).map_err(|why| reader.error(why))?;
+        let KeyLine { key, last_write, value_count } = reader.parse_line(read_key_line)?;
+        builder.key(key, last_write).map_err(|why| reader.error(why))?;
 
         for _ in 0..value_count {
             let value = reader.parse_line(read_value_line)?;
-            restore.value(value).map_err(|why| reader.error(why))?;
+            builder.value(value).map_err(|why| reader.error(why))?;
         }
     }
 
     for _ in 0..header.sessions {
         let (client, state) = reader.parse_line(read_session_line)?;
-        restore.session(client, state).map_err(|why| reader.error(why))?;
+        builder.session(client, state).map_err(|why| reader.error(why))?;
     }
 
-    restore.finish().map_err(|why| reader.error(why))
+    builder.finish().map_err(|why| reader.error(why))
 }
 
 /// Reads the lines of a snapshot, and keeps their count and checksum.
@@ -328,7 +328,7 @@ impl<R: BufRead> SnapshotReader<'_, R> {
 
     /// Creates an error about the current line.
     fn error(&self, why: impl Into<String>) -> SnapshotError {
-        SnapshotError::Wrong { line: self.lines, why: why.into() }
+        SnapshotError::Corrupt { line: self.lines, reason: why.into() }
     }
 
     fn expect_eof(&mut self) -> Result<(), SnapshotError> {
@@ -336,7 +336,7 @@ impl<R: BufRead> SnapshotReader<'_, R> {
         if rest.is_empty() {
             return Ok(());
         }
-        Err(SnapshotError::Wrong { line: self.lines + 1, why: "unexpected data after the last line".to_owned() })
+        Err(SnapshotError::Corrupt { line: self.lines + 1, reason: "unexpected data after the last line".to_owned() })
     }
 }
 
@@ -344,7 +344,7 @@ impl<R: BufRead> SnapshotReader<'_, R> {
 struct Header {
     last: EntryId,
     /// The log's running checksum up to `last`.
-    sum: u32,
+    checksum: u32,
     /// The index up to which sessions are evicted.
     evicted: u64,
     clusters: u64,
@@ -366,7 +366,7 @@ fn read_header(tokens: &mut Tokens) -> Result<Header, TextError> {
 
     Ok(Header {
         last: tokens.field("last=")?,
-        sum: tokens.field("sum=")?,
+        checksum: tokens.field("sum=")?,
         evicted: tokens.field("evicted=")?,
         clusters: tokens.field("clusters=")?,
         disks: tokens.field("disks=")?,
@@ -394,7 +394,7 @@ fn read_string_line(tokens: &mut Tokens) -> Result<(EntryId, Arc<str>), TextErro
 
 struct KeyLine {
     key: Arc<str>,
-    changed: EntryId,
+    last_write: EntryId,
     /// The number of `value` lines that follow.
     value_count: u64,
 }
@@ -402,9 +402,9 @@ struct KeyLine {
 fn read_key_line(tokens: &mut Tokens) -> Result<KeyLine, TextError> {
     tokens.literal("key")?;
     let key = read_key(tokens)?;
-    let changed = tokens.field("changed=")?;
+    let last_write = tokens.field("changed=")?;
     let value_count = tokens.field("values=")?;
-    Ok(KeyLine { key, changed, value_count })
+    Ok(KeyLine { key, last_write, value_count })
 }
 
 fn read_value_line(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
@@ -427,8 +427,8 @@ fn read_session_line(tokens: &mut Tokens) -> Result<(ClientId, SessionState), Te
     let last_seq = tokens.field("last=")?;
     let last_used = tokens.field("used=")?;
 
-    let mut answers = VecDeque::new();
-    let mut full = BTreeSet::new();
+    let mut results = VecDeque::new();
+    let mut rejected_as_full = BTreeSet::new();
     while !tokens.is_empty() {
         let word = tokens.word("an answer")?;
         let id_text = word.strip_prefix("full=").unwrap_or(word);
@@ -436,13 +436,13 @@ fn read_session_line(tokens: &mut Tokens) -> Result<(ClientId, SessionState), Te
             return Err(tokens.expected("an answer", "INDEX@TERM or full=INDEX@TERM", word));
         };
 
-        answers.push_back(id);
+        results.push_back(id);
         if word.starts_with("full=") {
-            full.insert(id.index);
+            rejected_as_full.insert(id.index);
         }
     }
 
-    Ok((client, SessionState { last_seq, answers, full, last_used }))
+    Ok((client, SessionState { last_seq, results, rejected_as_full, last_used }))
 }
 
 /// The last line of a snapshot.

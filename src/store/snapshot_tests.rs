@@ -16,7 +16,7 @@ use crate::types::{ClusterId, Command, DiskId, DiskRegistration, Entry, KeyWrite
 /// A store and the entries that it has applied.
 #[derive(Default)]
 struct History {
-    store: Store,
+    store: KvStore,
     entries: Vec<Entry>,
     results: Vec<Applied>,
     last: EntryId,
@@ -39,7 +39,7 @@ impl History {
     }
 }
 
-fn encode(store: &Store, last: EntryId, checksum: u32) -> (SnapshotMeta, String) {
+fn encode(store: &KvStore, last: EntryId, checksum: u32) -> (SnapshotMeta, String) {
     let mut text = Vec::new();
     let meta = write(store, last, checksum, &mut text).expect("writing to a Vec cannot fail");
     (meta, String::from_utf8(text).expect("UTF-8"))
@@ -88,7 +88,7 @@ fn example() -> History {
 }
 
 /// Returns a random valid command. Uses few sessions, so that retries and skipped sequence numbers are frequent.
-fn random_command(random: &mut Random, store: &Store, long_text: &Arc<str>) -> Command {
+fn random_command(random: &mut Random, store: &KvStore, long_text: &Arc<str>) -> Command {
     let client = ClientId { born: random.below(store.last_applied() + 1), nonce: random.below(3) };
     let client = if random.one_in(3) { client } else { ClientId { born: 0, nonce: random.below(5) } };
     let next_seq = 1 + store.session_states().get(&client).map_or(0, |state| state.last_seq);
@@ -131,7 +131,7 @@ fn random_history(random: &mut Random, entries: u64) -> History {
     history
 }
 
-fn read_all(text: &[u8]) -> Result<(SnapshotMeta, Store), String> {
+fn read_all(text: &[u8]) -> Result<(SnapshotMeta, KvStore), String> {
     read(&mut &*text).map_err(|error| error.to_string())
 }
 
@@ -182,7 +182,7 @@ fn restored_store_behaves_like_the_original() {
         let entries = 1 + random.below(800);
         let history = random_history(&mut random, entries);
         let prefix_len = random.below(entries + 1) as usize;
-        let mut before = Store::new();
+        let mut before = KvStore::new();
         for entry in &history.entries[..prefix_len] {
             before.apply(entry);
         }
@@ -193,9 +193,9 @@ fn restored_store_behaves_like_the_original() {
             assert_eq!(store.apply(entry), *result, "{entry:?}");
             let in_snapshot = |id: &EntryId| id.index <= prefix_len as u64 && prefix_len > 0;
             counts[match result {
-                Applied::Repeated(id) if in_snapshot(id) => 0,
+                Applied::Duplicate(id) if in_snapshot(id) => 0,
                 Applied::Full { id } if in_snapshot(id) => 1,
-                Applied::Gap { expected } if *expected > 1 => 2,
+                Applied::SequenceGap { expected } if *expected > 1 => 2,
                 Applied::Full { .. } => 3,
                 Applied::Readmitted(_) => 4,
                 _ => 5,
@@ -207,13 +207,13 @@ fn restored_store_behaves_like_the_original() {
     assert!(counts.iter().all(|count| *count > case_count(1)), "some kinds of result are too rare: {counts:?}");
 }
 
-/// Exceeds the limits on sessions (`MAX_SESSIONS`) and on cached results per session (`SESSION_ANSWERS`).
+/// Exceeds the limits on sessions (`MAX_SESSIONS`) and on cached results per session (`MAX_CACHED_RESULTS`).
 #[test]
 fn evicted_sessions_stay_evicted() {
     let mut history = History::default();
     let first = ClientId { born: 0, nonce: 0 };
     history.add(1, append(Some(Session { client: first, seq: 1 }), "x"));
-    for seq in 1..=SESSION_ANSWERS as u64 + 10 {
+    for seq in 1..=MAX_CACHED_RESULTS as u64 + 10 {
         history.add(1, append(Some(Session { client: ClientId { born: 0, nonce: 1 }, seq }), "x"));
     }
     for nonce in 2..2 + MAX_SESSIONS as u64 {
@@ -226,7 +226,7 @@ fn evicted_sessions_stay_evicted() {
     assert!(store.evicted_through() > 0 && store.session_states().len() == MAX_SESSIONS);
     let id = EntryId::new(meta.last.index + 1, 3);
     let late = Entry { id, command: append(Some(Session { client: first, seq: 1 }), "x") };
-    assert_eq!(store.apply(&late), Applied::Expired);
+    assert_eq!(store.apply(&late), Applied::SessionExpired);
     let fewer = text.replacen(" sessions=1024", " sessions=1023", 1);
     let last_session = fewer.rfind("session ").expect("a session");
     let fewer = with_valid_checksum(&format!("{}end\n", &fewer[..last_session]));

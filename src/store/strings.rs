@@ -12,7 +12,7 @@ use crate::types::{EntryId, Index};
 /// share. An append after a clone then copies at most the last chunk.
 const CHUNK_LEN: usize = 1024;
 
-/// The most strings that [`LogStrings::starts_with`] compares, so that it stays fast for a long list.
+/// The most strings that [`StringLog::starts_with`] compares, so that it stays fast for a long list.
 const MAX_COMPARED_STRINGS: usize = 1024;
 
 /// A string, and the id of the entry that added it.
@@ -20,14 +20,14 @@ type Item = (EntryId, Arc<str>);
 
 /// The appended strings, in entry order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LogStrings {
+pub struct StringLog {
     /// Every chunk but the last is full, and none is empty.
     chunks: Vec<Arc<Vec<Item>>>,
     /// The total length of the strings.
     bytes: u64,
 }
 
-impl LogStrings {
+impl StringLog {
     pub(super) fn push(&mut self, id: EntryId, text: Arc<str>) {
         self.bytes += text.len() as u64;
 
@@ -79,7 +79,7 @@ impl LogStrings {
     ///
     /// Normally one string would be enough, because it carries its entry id (the Log Matching Property, §5.3). But a
     /// cluster that was restored from old backups can use an id a second time, so more are compared.
-    pub(super) fn starts_with(&self, earlier: &LogStrings) -> bool {
+    pub(super) fn starts_with(&self, earlier: &StringLog) -> bool {
         let count = earlier.len().min(MAX_COMPARED_STRINGS);
         let start = earlier.len() - count;
 
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn chunks_act_as_one_list_and_clones_are_independent() {
-        let (mut strings, mut expected, mut copies) = (LogStrings::default(), Vec::new(), Vec::new());
+        let (mut strings, mut expected, mut copies) = (StringLog::default(), Vec::new(), Vec::new());
         // Entries with odd indexes add three strings each, and the others add none.
         for i in 0..2 * CHUNK_LEN as u64 + 10 {
             let string: Item = (EntryId::new(i / 3 * 2 + 1, 1), i.to_string().into());

@@ -11,7 +11,7 @@ use crate::types::{ClusterId, Disk, DiskId, DiskRegistration, MAX_TEXT_BYTES, MA
 /// A store with helpers that apply commands at consecutive indexes.
 #[derive(Default)]
 struct Fixture {
-    store: Store,
+    store: KvStore,
 }
 
 impl Fixture {
@@ -69,7 +69,7 @@ impl Fixture {
     fn list(&self, key: &str) -> Option<(Vec<String>, Index)> {
         let page = self.store.get(key, 1, usize::MAX, usize::MAX)?;
         assert_eq!((page.total, page.next), (page.values.len() as u64, page.total + 1));
-        Some((page.values.iter().map(|value| value.to_string()).collect(), page.changed.index))
+        Some((page.values.iter().map(|value| value.to_string()).collect(), page.last_write.index))
     }
 
     /// Returns a session id as a node would issue it. `born` is the last applied index at the time of issue.
@@ -96,9 +96,9 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     let newcomer = fixture.new_client(u64::MAX);
     assert!(matches!(fixture.append(newcomer, 1), Applied::Ok(_)));
     assert_eq!(fixture.store.evicted_through(), third_index);
-    assert!(matches!(fixture.append(clients[0], 1), Applied::Repeated(_)));
+    assert!(matches!(fixture.append(clients[0], 1), Applied::Duplicate(_)));
     assert!(matches!(fixture.append(clients[1], 2), Applied::Ok(_)));
-    assert_eq!(fixture.append(clients[2], 2), Applied::Expired);
+    assert_eq!(fixture.append(clients[2], 2), Applied::SessionExpired);
     assert!(matches!(fixture.append(clients[3], 2), Applied::Ok(_)));
     // An evicted session was last used after its `born`, and at or before `evicted_through`. A session with
     // `born == evicted_through` therefore cannot have been evicted, and is accepted as new.
@@ -143,7 +143,7 @@ fn pages_respect_limits_and_point_to_the_next_page() {
                 (all_strings[from..end].to_vec(), end as u64 + 1),
                 "{key} {from} {count} {bytes}"
             );
-            assert_eq!((page.total, page.changed.index), (8, if key == "a" { 6 } else { 5 }));
+            assert_eq!((page.total, page.last_write.index), (8, if key == "a" { 6 } else { 5 }));
         }
     }
     assert_eq!(fixture.store.strings_from(20, 9, 99).next, 20, "`next` never moves backwards");
@@ -153,12 +153,12 @@ fn pages_respect_limits_and_point_to_the_next_page() {
 
 #[test]
 fn rejections_have_messages() {
-    assert!(Applied::Gap { expected: 4 }.to_string().starts_with("expected 4"));
-    assert!(Applied::Expired.to_string().contains("not applied now"));
-    assert!(Applied::Forgotten.to_string().contains("not applied again"));
+    assert!(Applied::SequenceGap { expected: 4 }.to_string().starts_with("expected 4"));
+    assert!(Applied::SessionExpired.to_string().contains("not applied now"));
+    assert!(Applied::ResultForgotten.to_string().contains("not applied again"));
     let full = Applied::Full { id: EntryId::new(3, 1) }.to_string();
     assert!(full.starts_with("refused by 3@1") && full.contains("nothing was changed"), "{full}");
-    assert_eq!(Applied::Repeated(EntryId::new(3, 1)).to_string(), "already applied as 3@1");
+    assert_eq!(Applied::Duplicate(EntryId::new(3, 1)).to_string(), "already applied as 3@1");
 }
 
 fn owned(texts: &[&str]) -> Vec<String> {
@@ -182,14 +182,14 @@ fn put_replaces_and_append_extends_or_creates() {
     assert_eq!(fixture.list("a"), Some((owned(&["mouse"]), 5)));
     fixture.write(Put, "b", &["other"]);
     assert_eq!(fixture.list("a"), Some((owned(&["mouse"]), 5)));
-    assert_eq!((fixture.store.keys_len(), fixture.store.strings().len()), (2, 0));
+    assert_eq!((fixture.store.key_count(), fixture.store.strings().len()), (2, 0));
 }
 
 /// `append-to "log"` and `append` write to the same list, which cannot be replaced.
 #[test]
 fn the_labs_log_is_the_list_of_one_key() {
     let mut fixture = Fixture::default();
-    assert_eq!((fixture.list("log"), fixture.store.keys_len()), (None, 0));
+    assert_eq!((fixture.list("log"), fixture.store.key_count()), (None, 0));
     fixture.append_without_session("one");
     assert_eq!(fixture.write(WriteKind::Append, "log", &["two", "three"]), ok(2));
     assert_eq!(fixture.write(WriteKind::Put, "log", &["four"]), ok(3), "a put appends");
@@ -197,7 +197,7 @@ fn the_labs_log_is_the_list_of_one_key() {
     assert_eq!(fixture.list("log"), Some((owned(&["one", "two", "three", "four"]), 3)));
     let indexes: Vec<Index> = fixture.store.strings().iter().map(|(id, _)| id.index).collect();
     assert_eq!(indexes, [1, 2, 2, 3]);
-    assert_eq!(fixture.store.keys_len(), 2);
+    assert_eq!(fixture.store.key_count(), 2);
 }
 
 #[test]
@@ -259,8 +259,8 @@ fn total_size_is_limited_and_shrinking_a_list_frees_space() {
         lists += 1;
     }
     let list_size = memory_size("list 100", MAX_VALUES, 0);
-    // `MAX_KEPT_BYTES` is the store's memory limit.
-    assert!(lists.abs_diff(MAX_KEPT_BYTES / list_size) <= 1, "{lists} lists of empty strings, {list_size} bytes each");
+    // `MAX_STORE_BYTES` is the store's memory limit.
+    assert!(lists.abs_diff(MAX_STORE_BYTES / list_size) <= 1, "{lists} lists of empty strings, {list_size} bytes each");
     let is_full = |applied| matches!(applied, Applied::Full { .. });
     assert!(is_full(fixture.write(WriteKind::Append, "list 1", &empty)));
     let client = fixture.new_client(7);
@@ -290,11 +290,11 @@ fn number_of_keys_is_limited() {
 #[ignore = "long"]
 fn data_written_before_the_limits_is_kept() {
     const WIDTH: usize = 250;
-    const KEYS: usize = MAX_KEPT_BYTES / (KEY_OVERHEAD_BYTES + WIDTH) + 10;
+    const KEYS: usize = MAX_STORE_BYTES / (KEY_OVERHEAD_BYTES + WIDTH) + 10;
     const _: () = assert!(KEYS > MAX_KEYS);
     let mut fixture = Fixture::default();
     fixture.put_keys(KEYS, WIDTH);
-    assert!(fixture.store.memory_bytes > MAX_KEPT_BYTES);
+    assert!(fixture.store.memory_bytes > MAX_STORE_BYTES);
     fixture.set_cluster_id();
     let mut snapshot = Vec::new();
     let last = EntryId::new(fixture.store.last_applied(), 1);
@@ -326,16 +326,16 @@ fn rejected_append_consumes_its_sequence_number() {
         "the next request is accepted"
     );
     assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full, "despite free space");
-    assert!(matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Repeated(_)));
+    assert!(matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Duplicate(_)));
     assert_eq!(fixture.list("a").map(|(values, _)| values), Some(owned(&["y"])));
-    // A session caches `SESSION_ANSWERS` results, so these requests evict the first result.
-    for seq in 3..3 + SESSION_ANSWERS as u64 {
+    // A session caches `MAX_CACHED_RESULTS` results, so these requests evict the first result.
+    for seq in 3..3 + MAX_CACHED_RESULTS as u64 {
         fixture.append(client, seq);
     }
     let forgotten = fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]);
-    assert_eq!(forgotten, Applied::Forgotten, "the cached result was dropped");
+    assert_eq!(forgotten, Applied::ResultForgotten, "the cached result was dropped");
     // `full` lists the cached writes that were rejected for lack of space.
-    assert!(fixture.store.session_states()[&client].full.is_empty());
+    assert!(fixture.store.session_states()[&client].rejected_as_full.is_empty());
 }
 
 /// A `Readmit` entry lets a node that lost its data rejoin with a new disk (data directory).

@@ -13,7 +13,7 @@ use crate::disk::files_tests::names;
 use crate::disk::log_text::checksum_up_to;
 use crate::disk::tests::{CLUSTER_SIZE, NODE, TempDir};
 use crate::disk::{DiskError, Opened, open, sync};
-use crate::store::{Store, snapshot};
+use crate::store::{KvStore, snapshot};
 use crate::types::Persistent;
 
 /// The data directory within an image. It has two levels, so that a new node must create and sync a parent too.
@@ -24,7 +24,7 @@ const NEW_DISK: &str = "a new disk";
 
 /// Describes a node's state: its term, vote, log, state machine, and `identity` (the ids of its cluster and of the
 /// nodes' disks). `store` is the state machine of the snapshot that precedes the entries of `state`.
-pub fn summary(state: &Persistent, store: &Store) -> String {
+pub fn summary(state: &Persistent, store: &KvStore) -> String {
     let Persistent { current_term, voted_for, identity, entries, .. } = state;
     let last = state.last();
     let known_prefix = None;
@@ -57,7 +57,7 @@ impl Crash {
     /// Returns a disk on which no node has run yet. If the power fails during the first start, the disk may
     /// still have no log, or already an empty one.
     pub fn empty() -> Crash {
-        let allowed = [NEW_DISK.to_owned(), summary(&Persistent::default(), &Store::new())].into();
+        let allowed = [NEW_DISK.to_owned(), summary(&Persistent::default(), &KvStore::new())].into();
         Crash { image: Image::Directory(BTreeMap::new()), allowed }
     }
 

@@ -14,7 +14,7 @@ use super::moment::Moment;
 use crate::disk::files_tests::{History, chunks, wait_for_files};
 use crate::disk::tests::{CLUSTER_SIZE, NODE, entry, vote};
 use crate::disk::{DiskError, Received, SnapshotJob, Wal, open};
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::types::{Persistent, Record};
 
 /// All entries are equally long. If a power loss leaves part of an append, the next append therefore overwrites whole
@@ -31,7 +31,7 @@ pub struct Node {
     /// from it, so `initial_store` and these entries always add up to the current state machine.
     expected: History,
     /// The state machine that the startup has read from a snapshot, or an empty one.
-    initial_store: Store,
+    initial_store: KvStore,
     /// The states that a power loss may leave now, each as a [`summary`].
     allowed: BTreeSet<String>,
     pub crashes: BTreeSet<Crash>,
@@ -45,7 +45,7 @@ impl Node {
             dir: disk.path().join(DATA_DIR),
             disk,
             expected: History::default(),
-            initial_store: Store::new(),
+            initial_store: KvStore::new(),
             allowed: crash.allowed.clone(),
             crashes: BTreeSet::new(),
         }

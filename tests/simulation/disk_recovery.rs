@@ -7,7 +7,7 @@
 //! the state that results from these records.
 
 use crate::disk::{self as production, Recovered};
-use crate::store::{Store, snapshot};
+use crate::store::{KvStore, snapshot};
 use crate::text::random::Random;
 use crate::types::{EntryId, Persistent, SnapshotMeta};
 
@@ -19,13 +19,13 @@ pub struct RecoveredState {
     pub persistent: Persistent,
     pub snapshot: Option<SnapshotMeta>,
     /// The state machine from the snapshot, or an empty one.
-    pub store: Store,
+    pub store: KvStore,
 }
 
 /// What the production code reads from the files.
 struct DiskContents {
     /// The state machine from the newest snapshot, or an empty one.
-    store: Store,
+    store: KvStore,
     /// The state in the log files, and the repairs that they need.
     recovered: Recovered,
 }
@@ -122,8 +122,8 @@ impl SimDisk {
         }
     }
 
-    fn read_snapshot(&self) -> Result<Store, Failure> {
-        let Some(file) = self.newest_snapshot() else { return Ok(Store::default()) };
+    fn read_snapshot(&self) -> Result<KvStore, Failure> {
+        let Some(file) = self.newest_snapshot() else { return Ok(KvStore::default()) };
         match snapshot::read(&mut file.text.as_bytes()) {
             Ok((meta, store)) if meta == file.meta => Ok(store),
             other => fail("recovery", format!("{}: {:?} reads back as {other:?}", self.node, file.meta)),

@@ -1,4 +1,4 @@
-//! The transcript commands that ask a node about its own state: its `Raft` algorithm and its `Store`, the state
+//! The transcript commands that ask a node about its own state: its `Raft` algorithm and its `KvStore`, the state
 //! machine. They call the functions that a real node calls. A transcript is a test script for a simulated cluster, and
 //! `tests/transcripts/mod.rs` describes each command.
 
@@ -6,14 +6,14 @@ use super::commands::Interpreter;
 use crate::raft::Raft;
 use crate::requests::local_reads::LocalReads;
 use crate::requests::questions::{self, Metrics};
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::wire::client::{Answer, Request};
 use crate::wire::peer;
 
 impl Interpreter {
     /// Runs a query. Returns `Ok(false)` for any other command.
     pub fn execute_query(&mut self, command: &str, words: &[&str]) -> Result<bool, String> {
-        let query: fn(&Raft, &Store) -> String = match command {
+        let query: fn(&Raft, &KvStore) -> String = match command {
             "local-read" => local_read,
             "untrusted" => untrusted,
             "saved-commit" => saved_commit,
@@ -31,7 +31,7 @@ impl Interpreter {
 }
 
 /// The reply to `client log --local`, which the node answers from its own state, without asking the leader.
-fn local_read(raft: &Raft, store: &Store) -> String {
+fn local_read(raft: &Raft, store: &KvStore) -> String {
     // A long reply is split into pages. Only the first is shown.
     let request = Request::Log { from: 1, local: true };
     let time_since_leader_contact = None;
@@ -46,7 +46,7 @@ fn local_read(raft: &Raft, store: &Store) -> String {
 }
 
 /// The nodes that the reply to `client status` lists as untrusted, for example because they have lost their data.
-fn untrusted(raft: &Raft, store: &Store) -> String {
+fn untrusted(raft: &Raft, store: &KvStore) -> String {
     let status = questions::status(raft, store, &Metrics::default());
     let nodes = status.untrusted.unwrap_or_default();
     let items = nodes.iter().map(|(id, reason)| format!("{id} {reason}"));
@@ -54,7 +54,7 @@ fn untrusted(raft: &Raft, store: &Store) -> String {
 }
 
 /// Unlike in the Raft paper, a node saves its last committed entry in a file. This shows what it would save now.
-fn saved_commit(raft: &Raft, _: &Store) -> String {
+fn saved_commit(raft: &Raft, _: &KvStore) -> String {
     match raft.commit_to_save() {
         Some(id) => format!("saves {id} in its file `committed`"),
         None => "does not change its file `committed`".to_string(),
@@ -62,7 +62,7 @@ fn saved_commit(raft: &Raft, _: &Store) -> String {
 }
 
 /// The handshake: the first line that the node sends on a connection to a peer.
-fn hello(raft: &Raft, _: &Store) -> String {
+fn hello(raft: &Raft, _: &KvStore) -> String {
     let mut line = "sends: ".to_string();
     peer::encode_hello(&raft.hello(), &mut line);
     line

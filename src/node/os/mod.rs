@@ -22,7 +22,7 @@ use crate::event::Event;
 use crate::raft::ready::{HeartbeatTimer, Input};
 use crate::requests::questions::Metrics;
 use crate::settings::node::Settings;
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::text::unpoisoned;
 use crate::types::message::{Message, SendChunk, StoreChunk};
 use crate::types::{DiskId, Hello, NodeId, Record, SnapshotMeta};
@@ -186,7 +186,7 @@ impl Disk for Os {
     fn rotate(&mut self, first_records: &[Record]) -> Result<(), DiskError> {
         // `Wal::rotate` also takes a state machine (a `Store`), and returns a job that writes a snapshot of it. No
         // snapshot is wanted here, so pass an empty one and drop the job.
-        self.wal.rotate(first_records, Store::new())?;
+        self.wal.rotate(first_records, KvStore::new())?;
         Ok(())
     }
 
@@ -212,7 +212,7 @@ impl Snapshots for Os {
     type Written = WrittenSnapshot;
     type Received = ReceivedSnapshot;
 
-    fn start_snapshot(&mut self, first_records: &[Record], store: Store) -> Result<(), DiskError> {
+    fn start_snapshot(&mut self, first_records: &[Record], store: KvStore) -> Result<(), DiskError> {
         let job = self.wal.rotate(first_records, store)?;
         self.jobs.force_push(Job::Write(job));
         Ok(())
@@ -255,11 +255,11 @@ impl Snapshots for Os {
         }
     }
 
-    fn state_of(snapshot: &ReceivedSnapshot) -> &Store {
+    fn state_of(snapshot: &ReceivedSnapshot) -> &KvStore {
         snapshot.store()
     }
 
-    fn install(&mut self, records: &[Record], snapshot: ReceivedSnapshot) -> Result<Store, DiskError> {
+    fn install(&mut self, records: &[Record], snapshot: ReceivedSnapshot) -> Result<KvStore, DiskError> {
         let (file, store) = self.wal.install(records, snapshot)?;
         self.replace_snapshot(file);
         Ok(store)

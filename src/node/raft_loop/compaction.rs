@@ -4,7 +4,7 @@
 //! - **Own snapshot.** `compact_if_due` *rotates* the log, that is, continues it in a new file. The thread writes a
 //!   snapshot, with which `publish` then replaces the older log files.
 //! - **Leader's snapshot.** `on_received` offers it to the algorithm. If that accepts it, the loop calls `install` for
-//!   the disk, and then `replace_store` for the state machine (the `Store`).
+//!   the disk, and then `replace_store` for the state machine (the `KvStore`).
 //! - **Repair.** `verify` has the thread check the snapshot file. If the file is corrupt, `compact_if_due` writes a new
 //!   one from memory.
 
@@ -17,7 +17,7 @@ use crate::event::EventKind;
 use crate::node::inbox::SnapshotResult;
 use crate::policy::{LogFiles, frees_enough};
 use crate::raft::ready::Input;
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::types::message::SendChunk;
 use crate::types::{Record, SnapshotMeta};
 
@@ -38,7 +38,7 @@ pub struct Compaction<I: Io> {
     /// A leader's complete snapshot, from `on_received` until `install` or `free_unused_snapshot`.
     received: Option<I::Received>,
     /// The state machine in that snapshot, from `install` until `replace_store`.
-    installed_store: Option<Store>,
+    installed_store: Option<KvStore>,
 }
 
 /// Spaces out the attempts to replace a corrupt snapshot.
@@ -223,7 +223,7 @@ impl<I: Io> Compaction<I> {
     fn on_received(&mut self, meta: SnapshotMeta, snapshot: I::Received, replica: &Replica<I>) -> Input {
         let state = I::state_of(&snapshot);
         let unapplied_entries = replica.raft.committed_after(replica.store.last_applied());
-        let covers_committed = state.descends_from(&replica.store, unapplied_entries);
+        let covers_committed = state.covers_committed(&replica.store, unapplied_entries);
         // The cluster id, and the ids of the nodes' data directories.
         let identity = state.identity().clone();
 

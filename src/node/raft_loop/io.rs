@@ -13,7 +13,7 @@ use crate::node::inbox::Incoming;
 use crate::node::replies::reply::Reply;
 use crate::raft::ready::HeartbeatTimer;
 use crate::requests::questions::Metrics;
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::types::message::{Message, SendChunk, StoreChunk};
 use crate::types::{DiskId, Hello, NodeId, Record, SnapshotMeta};
 use crate::wire::client::NodeStatus;
@@ -96,7 +96,7 @@ pub struct LogSize {
     pub entries: u64,
 }
 
-/// The snapshot files (§7). A `Store` is the state machine.
+/// The snapshot files (§7). A `KvStore` is the state machine.
 ///
 /// A new snapshot is first written in the background, and arrives in the inbox when it is complete. The loop then
 /// makes it the *current* snapshot, with `publish` or `install`. Both block until the change is synced.
@@ -107,7 +107,7 @@ pub trait Snapshots {
     type Received: Send + 'static;
 
     /// Does the same as [`Disk::rotate`], and then writes a snapshot of `store` in the background.
-    fn start_snapshot(&mut self, first_records: &[Record], store: Store) -> Result<(), DiskError>;
+    fn start_snapshot(&mut self, first_records: &[Record], store: KvStore) -> Result<(), DiskError>;
     /// Makes `snapshot` the current snapshot. Returns `None` if a newer one was installed meanwhile.
     fn publish(&mut self, snapshot: Self::Written) -> Result<Option<SnapshotMeta>, DiskError>;
     /// Checks the current snapshot for corruption in the background.
@@ -117,9 +117,9 @@ pub trait Snapshots {
     /// Stores a chunk of a leader's snapshot in the background.
     fn store_chunk(&mut self, chunk: StoreChunk);
     /// Returns the state machine in a leader's snapshot.
-    fn state_of(snapshot: &Self::Received) -> &Store;
+    fn state_of(snapshot: &Self::Received) -> &KvStore;
     /// Replaces all files with a leader's snapshot and a log of `records`. Returns the snapshot's state machine.
-    fn install(&mut self, records: &[Record], snapshot: Self::Received) -> Result<Store, DiskError>;
+    fn install(&mut self, records: &[Record], snapshot: Self::Received) -> Result<KvStore, DiskError>;
     /// Drops a large value in the background, because freeing its memory would hold up the loop.
     fn free(&mut self, value: impl Send + 'static);
 }

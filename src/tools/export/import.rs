@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use super::limits::TrialStore;
 use super::write::{ENCODING_SAMPLE, HEADER, VERSION};
-use crate::store::limits::{MAX_KEPT_BYTES, MAX_KEYS, MAX_LIST_BYTES, MAX_LIST_VALUES};
+use crate::store::limits::{MAX_KEYS, MAX_LIST_BYTES, MAX_LIST_VALUES, MAX_STORE_BYTES};
 use crate::text::utf16::in_utf8;
 use crate::text::{TextError, Tokens, number, quote, shorten};
 use crate::tools::session::change::Change;
@@ -215,7 +215,7 @@ impl Parser {
             if !fits {
                 let problem = format!(
                     "the key {} exceeds a limit: {MAX_LIST_VALUES} values and {MAX_LIST_BYTES} bytes per list, \
-                     {MAX_KEYS} keys, or {MAX_KEPT_BYTES} bytes in all lists",
+                     {MAX_KEYS} keys, or {MAX_STORE_BYTES} bytes in all lists",
                     quote(&key)
                 );
                 return Err(ParseError::Line { number: line_number, problem });

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use crate::store::{Applied, Store};
+use crate::store::{Applied, KvStore};
 use crate::types::{ClusterId, Command, DiskRegistration, Entry, EntryId, KeyWrite, WriteKind};
 
-pub(super) struct TrialStore(Store);
+pub(super) struct TrialStore(KvStore);
 
 impl TrialStore {
     pub(super) fn new() -> TrialStore {
         // Some limits apply only after the entry that sets the cluster id.
         let names = DiskRegistration { cluster: Some(ClusterId(0)), ..DiskRegistration::default() };
 
-        let mut store = TrialStore(Store::new());
+        let mut store = TrialStore(KvStore::new());
         store.apply(Command::RegisterDisks(Arc::new(names)));
         store
     }

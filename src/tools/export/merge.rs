@@ -82,7 +82,7 @@ fn add_lists(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: Op
             continue;
         };
 
-        let id = list.changed();
+        let id = list.last_write();
         let entry = replay.log.entries.get(&id.index).copied();
         let last_change = KeyChange { key, id, session: replay.session_at(id), entry };
 

@@ -13,7 +13,7 @@ use super::copies::{Copies, Log, session_of};
 use super::fill::{FilledLog, fill};
 use crate::disk::LogEnd;
 use crate::disk::salvage::Snapshot;
-use crate::store::{Applied, Store, can_precede};
+use crate::store::{Applied, KvStore, can_precede};
 use crate::types::checksum::chain_entry;
 use crate::types::{Command, Entry, EntryId, Index, MAX_NUMBER, Session};
 
@@ -23,7 +23,7 @@ pub(super) struct Replay<'a> {
     /// `None` for the replay of only a snapshot.
     pub(super) source: Option<&'a Log>,
     pub(super) log: FilledLog<'a>,
-    pub(super) store: Store,
+    pub(super) store: KvStore,
     /// The indexes for which no copy has an entry.
     pub(super) gaps: Vec<RangeInclusive<Index>>,
     /// A committed entry that contradicts the log, by its id or by its checksum.
@@ -64,7 +64,7 @@ impl<'a> Replay<'a> {
         let mut sessions = HashMap::new();
         for (&client, state) in store.session_states() {
             // The last cached answer is that of request `last_seq`, the one before it of `last_seq - 1`, and so on.
-            for (&id, seq) in state.answers.iter().rev().zip((1..=state.last_seq).rev()) {
+            for (&id, seq) in state.results.iter().rev().zip((1..=state.last_seq).rev()) {
                 sessions.insert(id, Session { client, seq });
             }
         }
@@ -162,7 +162,7 @@ impl<'a> Replay<'a> {
 
         // One of the two entries is in a snapshot. Assume that a later write to the key has followed this one.
         let own_list = self.store.lists().get(change.key);
-        self.log.may_contain(change.id) && own_list.is_some_and(|list| can_precede(change.id, list.changed()))
+        self.log.may_contain(change.id) && own_list.is_some_and(|list| can_precede(change.id, list.last_write()))
     }
 }
 

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use super::import::{FNV_OFFSET_BASIS, fnv1a};
 use super::{Export, Import, ParseError, ReadError, Warning, from_directories};
 use crate::disk::{LogEnd, committed};
-use crate::store::limits::{MAX_KEYS, MAX_LIST_VALUES, MAX_SESSIONS, SESSION_ANSWERS};
-use crate::store::{Store, snapshot};
+use crate::store::limits::{MAX_CACHED_RESULTS, MAX_KEYS, MAX_LIST_VALUES, MAX_SESSIONS};
+use crate::store::{KvStore, snapshot};
 use crate::test_util::TempDir;
 use crate::text::Tokens;
 use crate::text::checksum::crc32;
@@ -76,7 +76,7 @@ impl Rescue {
     }
 
     fn snapshot(&self, node: u64, log: &str) -> &Rescue {
-        let mut store = Store::new();
+        let mut store = KvStore::new();
         for entry in entries(log) {
             store.apply(&entry);
         }
@@ -361,7 +361,7 @@ fn conflicting_logs_keep_equal_strings_and_both_lists() {
 
 #[test]
 fn retry_is_recognized_after_the_snapshot_has_dropped_its_answer() {
-    let count = SESSION_ANSWERS + 1;
+    let count = MAX_CACHED_RESULTS + 1;
     let log: String = (1..=count).map(|seq| format!("{}@2 append A {seq} \"s\"\n", seq + 1)).collect();
 
     let rescue = Rescue::new();

@@ -8,7 +8,7 @@ use super::state::{ClientAnswer, TraceItem, VirtualCluster};
 use crate::event::notice::NotLeader;
 use crate::raft::ready::{Committed, Refusal};
 use crate::requests::{Response, Routing};
-use crate::store::{Applied, Store};
+use crate::store::{Applied, KvStore};
 use crate::types::{Command, LOG_KEY, NodeId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
@@ -104,7 +104,7 @@ fn summarize_reply(response: &Response<String>, applied: Option<Applied>) -> Str
     match answer {
         Answer::Appended(id) => match applied {
             // The request was a retry, and `id` is the entry of the first attempt.
-            Some(Applied::Repeated(_)) => format!("ok {id} (its first place; not appended again)"),
+            Some(Applied::Duplicate(_)) => format!("ok {id} (its first place; not appended again)"),
             // The request was to let a node rejoin after it has lost its data.
             Some(Applied::Readmitted(_)) => format!("readmitted by {id}"),
             _ => answer.to_string(),
@@ -135,7 +135,7 @@ fn summarize_error(code: &ErrorCode, full_text: &str, request: &Request) -> Stri
 
 /// Formats the list stored under `key`. A long list is shown only by its length, so an assertion about the output
 /// cannot match its strings.
-pub fn format_list(store: &Store, key: &str) -> String {
+pub fn format_list(store: &KvStore, key: &str) -> String {
     let strings: Vec<String> = if key == LOG_KEY {
         // The default list, which `append` adds to, is shown with entry ids: `2@1 "SET 5", 3@1 "SET 7"`.
         store.strings().iter().map(|(id, text)| format!("{id} {text:?}")).collect()

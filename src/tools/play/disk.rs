@@ -1,6 +1,6 @@
 //! The in-memory disks of simulated nodes: synced write-ahead log records, and snapshots.
 //!
-//! A snapshot is the state machine ([`Store`]) as text. Its `meta` identifies it, by its last entry, size and
+//! A snapshot is the state machine ([`KvStore`]) as text. Its `meta` identifies it, by its last entry, size and
 //! checksums. It gets from a leader to a follower in these steps:
 //!
 //! 1. `compact`: the leader creates it.
@@ -13,13 +13,13 @@
 
 use super::state::{Snapshot, VerifiedSnapshot, VirtualCluster, VirtualNode};
 use crate::raft::ready::Input;
-use crate::store::{Store, snapshot};
+use crate::store::{KvStore, snapshot};
 use crate::types::message::{Body, Message, SendChunk, StoreChunk};
 use crate::types::{EntryId, NodeId, Persistent, Record, SnapshotMeta};
 
 impl Snapshot {
     /// Serializes `store`, and verifies that parsing the text gives the same state.
-    fn new(store: &Store, last: EntryId, log_checksum: u32) -> Result<Snapshot, String> {
+    fn new(store: &KvStore, last: EntryId, log_checksum: u32) -> Result<Snapshot, String> {
         let mut bytes = Vec::new();
         let meta = snapshot::write(store, last, log_checksum, &mut bytes).map_err(|error| error.to_string())?;
         let text = String::from_utf8(bytes).map_err(|error| error.to_string())?;
@@ -33,7 +33,7 @@ impl Snapshot {
     }
 
     /// Parses the snapshot. Fails if the text is corrupt or does not match `meta`.
-    pub fn read(&self) -> Result<Store, String> {
+    pub fn read(&self) -> Result<KvStore, String> {
         let (meta, store) = snapshot::read(&mut self.text.as_bytes()).map_err(|error| error.to_string())?;
         if meta != self.meta {
             return Err(format!("expected snapshot {:?}, got {meta:?}", self.meta));
@@ -115,7 +115,7 @@ impl VirtualNode {
         // Before it installs the snapshot, the algorithm needs the cluster and disk ids in it, and whether it extends
         // the state that this node has applied. The empty iterator adds no unapplied entries to that state.
         let identity = store.identity().clone();
-        let covers_committed = store.descends_from(&self.store, std::iter::empty());
+        let covers_committed = store.covers_committed(&self.store, std::iter::empty());
 
         self.verified_snapshot = Some(VerifiedSnapshot { snapshot, store });
         Input::SnapshotStored { meta, identity, covers_committed }

@@ -18,7 +18,7 @@ use crate::policy::Limits;
 use crate::raft::ready::{Batch, Input};
 use crate::raft::rules::{Paper, Rules};
 use crate::raft::{Config, Raft};
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::text::random::Random;
 use crate::types::{Disk, DiskId, EntryId, Hello, NodeId};
 use crate::wire::fault::Fault;
@@ -125,7 +125,7 @@ impl VirtualCluster {
 
         node.store = match &node.snapshot {
             Some(snapshot) => snapshot.read()?,
-            None => Store::new(),
+            None => KvStore::new(),
         };
 
         let snapshot_meta = node.snapshot.as_ref().map(|snapshot| snapshot.meta);

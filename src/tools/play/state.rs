@@ -18,7 +18,7 @@ use crate::raft::ready::{Input, Unsynced};
 use crate::raft::{Config, Raft};
 use crate::requests::Requests;
 use crate::settings::cluster::Cluster;
-use crate::store::Store;
+use crate::store::KvStore;
 use crate::types::message::Message;
 use crate::types::{Disk, EntryId, Hello, NodeId, Persistent, SnapshotMeta};
 
@@ -82,7 +82,7 @@ pub struct Snapshot {
 #[derive(Debug)]
 pub struct VerifiedSnapshot {
     pub snapshot: Snapshot,
-    pub store: Store,
+    pub store: KvStore,
 }
 
 /// A simulated node.
@@ -103,7 +103,7 @@ pub struct VirtualNode {
     /// The disk id and the readmission in the node's handshake before its latest step.
     pub disk_before_step: Disk,
     /// The state machine.
-    pub store: Store,
+    pub store: KvStore,
     /// The pending client requests. Each client is identified by the text of its request, such as `append "SET 5"`.
     pub requests: Requests<String>,
     /// Inputs queued since the last step. The next step handles them together.
@@ -143,7 +143,7 @@ impl VirtualNode {
             timeout_count: 0,
             raft: None,
             disk_before_step,
-            store: Store::new(),
+            store: KvStore::new(),
             requests: Requests::new(cluster),
             inbox: Vec::new(),
             election_deadline: Duration::ZERO,

@@ -29,7 +29,7 @@ use super::loss_check::{CommittedEntry, LossCheck};
 use crate::types::{ClientId, EntryId, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
-/// The maximum number of unanswered changes in a session. The store caches more replies than this (`SESSION_ANSWERS`),
+/// The maximum number of unanswered changes in a session. The store caches more replies than this (`MAX_CACHED_RESULTS`),
 /// so it can answer every duplicate.
 pub const WINDOW: usize = 64;
 

@@ -2,7 +2,7 @@
 //!
 //! No single node can tell that Raft has gone wrong, for example that two nodes have committed different entries. The
 //! checker can, because it sees every message, disk and log line. It builds its own copy of the committed log, and
-//! applies it to a *reference* state machine (a `Store`). It is independent of the Raft implementation.
+//! applies it to a *reference* state machine (a `KvStore`). It is independent of the Raft implementation.
 //!
 //! This file holds the checker's state, and compares the clients' replies and the nodes' state machines with it. The
 //! submodules have the other checks.
@@ -16,7 +16,7 @@ mod snapshots;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::store::{Applied, Store};
+use crate::store::{Applied, KvStore};
 use crate::types::{Command, DiskId, Entry, EntryId, Identity, Index, NodeId, SnapshotMeta, Term};
 use crate::verify::audit::Audit;
 
@@ -69,7 +69,7 @@ pub struct Checker {
     /// The result of applying each committed entry to `reference_store`.
     apply_results: Vec<Applied>,
     /// The reference state machine, which has applied all committed entries.
-    pub reference_store: Store,
+    pub reference_store: KvStore,
     /// Every string that was written to `reference_store`, and the entry that wrote it.
     written_strings: HashMap<Arc<str>, EntryId>,
     key_versions: KeyVersions,
@@ -101,7 +101,7 @@ impl Checker {
     }
 
     /// Checks the state machine of a node that has applied all committed entries.
-    pub fn check_store(&self, node: NodeId, store: &Store) -> CheckResult {
+    pub fn check_store(&self, node: NodeId, store: &KvStore) -> CheckResult {
         if self.is_white_box() && *store != self.reference_store {
             return fail("state machines equal", format!("{node} has {store:?}, expected {:?}", self.reference_store));
         }

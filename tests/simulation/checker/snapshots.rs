@@ -1,12 +1,12 @@
 //! Checks that each snapshot equals the state after a prefix of the committed log.
 //!
-//! The checker applies that prefix to a state machine (a `Store`), and encodes a snapshot of its own. It then compares
+//! The checker applies that prefix to a state machine (a `KvStore`), and encodes a snapshot of its own. It then compares
 //! the metadata of the two snapshots, which includes the file's size and checksum.
 
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::store::{Store, snapshot};
+use crate::store::{KvStore, snapshot};
 use crate::types::checksum::chain_entry;
 use crate::types::{Entry, Index, NodeId, SnapshotMeta};
 
@@ -17,7 +17,7 @@ pub struct SnapshotChecker {
     /// The correct snapshot for each last index that was checked so far.
     expected_by_index: BTreeMap<Index, SnapshotMeta>,
     /// A cache of the state after the most recently replayed prefix of the log.
-    store: Store,
+    store: KvStore,
     /// The checksum of the entries that `store` has applied. `chain_entry` extends it by one entry.
     checksum: u32,
 }
@@ -49,7 +49,7 @@ impl SnapshotChecker {
     /// Brings `store` and `checksum` to their state at `index`. Starts over if they are already past it.
     fn replay_up_to(&mut self, index: Index, committed_log: &[Entry]) {
         if self.store.last_applied() > index {
-            self.store = Store::new();
+            self.store = KvStore::new();
             self.checksum = 0;
         }
 

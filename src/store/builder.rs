@@ -1,42 +1,42 @@
-//! Rebuilds the state machine (a [`Store`]) from a snapshot. `snapshot.rs` parses each line into an *item*, such as a
-//! key or a string, and passes it to [`Restore`].
+//! Rebuilds the state machine (a [`KvStore`]) from a snapshot. `snapshot.rs` parses each line into an *item*, such as a
+//! key or a string, and passes it to [`StoreBuilder`].
 //!
 //! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The limits on
 //! the number of keys and on total memory are not checked, because data from old releases may exceed them.
 
 use std::sync::Arc;
 
-use super::limits::{MAX_LIST_BYTES, MAX_LIST_VALUES, MAX_SESSIONS, SESSION_ANSWERS};
-use super::{List, SessionState, Store, can_precede, memory_size};
+use super::limits::{MAX_CACHED_RESULTS, MAX_LIST_BYTES, MAX_LIST_VALUES, MAX_SESSIONS};
+use super::{KvStore, List, SessionState, can_precede, memory_size};
 use crate::types::{
     ClientId, ClusterId, Disk, EntryId, Index, LOG_KEY, MAX_CLUSTER_SIZE, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES,
     NodeId, VALUE_BYTES,
 };
 
-/// A builder for a [`Store`]. Items must be added in snapshot order: the order of the methods below, with each key
+/// A builder for a [`KvStore`]. Items must be added in snapshot order: the order of the methods below, with each key
 /// followed by its values.
 #[derive(Debug)]
-pub struct Restore {
+pub struct StoreBuilder {
     /// The last entry that the snapshot covers.
     last: EntryId,
-    store: Store,
+    store: KvStore,
     /// The number of strings so far that have the same entry id as the last one. It must not exceed `MAX_VALUES`.
     entry_string_count: usize,
     /// The total length of those strings.
     entry_bytes: usize,
 }
 
-impl Restore {
+impl StoreBuilder {
     /// Starts with an empty store whose last applied entry is `last`. All client sessions last used at or before the
     /// index `evicted_through` have been *evicted*: dropped to make room for others.
-    pub fn new(last: EntryId, evicted_through: Index) -> Result<Restore, String> {
+    pub fn new(last: EntryId, evicted_through: Index) -> Result<StoreBuilder, String> {
         if evicted_through > last.index {
             return Err(format!("sessions used at {evicted_through} are evicted, but the last entry is {last}"));
         }
 
-        let mut store = Store { last_applied: last.index, ..Store::default() };
+        let mut store = KvStore { last_applied: last.index, ..KvStore::default() };
         store.sessions.evicted_through = evicted_through;
-        Ok(Restore { last, store, entry_string_count: 0, entry_bytes: 0 })
+        Ok(StoreBuilder { last, store, entry_string_count: 0, entry_bytes: 0 })
     }
 
     /// Sets the cluster id.
@@ -87,8 +87,8 @@ impl Restore {
     }
 
     /// Adds the next key, with an empty list.
-    pub fn key(&mut self, key: Arc<str>, changed: EntryId) -> Result<(), String> {
-        self.check_covered(changed)?;
+    pub fn key(&mut self, key: Arc<str>, last_write: EntryId) -> Result<(), String> {
+        self.check_covered(last_write)?;
 
         if key.is_empty() || key.len() > MAX_KEY_BYTES {
             return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len()));
@@ -103,7 +103,7 @@ impl Restore {
         }
 
         self.store.memory_bytes += memory_size(&key, 0, 0);
-        let empty_list = List { values: Vec::new(), bytes: 0, changed };
+        let empty_list = List { values: Vec::new(), bytes: 0, last_write };
         self.store.lists.insert(key, Arc::new(empty_list));
         Ok(())
     }
@@ -129,7 +129,7 @@ impl Restore {
         Ok(())
     }
 
-    /// Adds the next session. It holds a client's recent results (`answers`), so that a retry is not applied twice.
+    /// Adds the next session. It holds a client's recent results (`results`), so that a retry is not applied twice.
     pub fn session(&mut self, client: ClientId, state: SessionState) -> Result<(), String> {
         let sessions = &mut self.store.sessions;
         let previous_client = sessions.states.keys().next_back();
@@ -140,15 +140,15 @@ impl Restore {
             return Err(format!("more than {MAX_SESSIONS} sessions"));
         }
 
-        let last_answer = check_answers(client, &state, self.last)?;
+        let last_result = check_results(client, &state, self.last)?;
 
         // A retry uses a session without adding an answer, so `last_used` may be later than the last answer.
         let last_used = state.last_used;
-        let is_in_range = (last_answer.index..=self.last.index).contains(&last_used);
+        let is_in_range = (last_result.index..=self.last.index).contains(&last_used);
         let should_be_evicted = last_used <= sessions.evicted_through;
         if !is_in_range || should_be_evicted {
             return Err(format!(
-                "session {client} was used last at {last_used}, after {last_answer}, and is not evicted"
+                "session {client} was used last at {last_used}, after {last_result}, and is not evicted"
             ));
         }
 
@@ -164,7 +164,7 @@ impl Restore {
 
     /// Returns the store. A session is evicted only to make room for another, so after any eviction there must be
     /// exactly `MAX_SESSIONS`.
-    pub fn finish(self) -> Result<Store, String> {
+    pub fn finish(self) -> Result<KvStore, String> {
         let count = self.store.session_states().len();
         let has_evicted_sessions = self.store.evicted_through() > 0;
         if has_evicted_sessions && count != MAX_SESSIONS {
@@ -183,11 +183,11 @@ impl Restore {
 }
 
 /// Checks the number and the order of a session's answers, in a snapshot through `last`. Returns the last answer.
-fn check_answers(client: ClientId, state: &SessionState, last: EntryId) -> Result<EntryId, String> {
+fn check_results(client: ClientId, state: &SessionState, last: EntryId) -> Result<EntryId, String> {
     // Each request has an answer, until the cache is full. A session exists only after its first request.
     let last_seq = state.last_seq;
-    let expected = last_seq.min(SESSION_ANSWERS as u64);
-    let actual = state.answers.len() as u64;
+    let expected = last_seq.min(MAX_CACHED_RESULTS as u64);
+    let actual = state.results.len() as u64;
     if expected == 0 || actual != expected {
         return Err(format!("session {client} has {actual} answers, through number {last_seq} there are {expected}"));
     }
@@ -195,7 +195,7 @@ fn check_answers(client: ClientId, state: &SessionState, last: EntryId) -> Resul
     // `born` is an index that was committed before the session was created, so all answers must come after it.
     // Its term is unknown, and term 0 can precede any term.
     let mut previous = EntryId { index: client.born, term: 0 };
-    for &id in &state.answers {
+    for &id in &state.results {
         if !can_precede(previous, id) || !is_in_log(id, last) {
             return Err(format!("session {client} has the answer {id} after {previous}"));
         }
