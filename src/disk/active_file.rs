@@ -10,7 +10,7 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::PathBuf;
 
 use super::error::{DiskError, IoContext};
-use super::log_text::{self, MAX_OWNER_BYTES};
+use super::log_text::{self, MAX_HEADER_LINE_BYTES};
 use super::ownership::{CheckError, FileChange, FileId};
 use super::record::Owner;
 
@@ -130,9 +130,9 @@ impl ActiveFile {
     /// goes on appending at byte 900, so the text still ends at `len`. But the bytes 500..900 are NULs.
     fn has_own_text(&self, owner: Owner) -> io::Result<bool> {
         let mut file = &self.file;
-        let mut header = Vec::with_capacity(MAX_OWNER_BYTES);
+        let mut header = Vec::with_capacity(MAX_HEADER_LINE_BYTES);
         file.rewind()?;
-        file.take(MAX_OWNER_BYTES as u64).read_to_end(&mut header)?;
+        file.take(MAX_HEADER_LINE_BYTES as u64).read_to_end(&mut header)?;
 
         // The text ends at the first NUL. Search from the last byte that was checked, which must still be text.
         let search_start = file.seek(SeekFrom::Start(self.checked_len - 1))?;

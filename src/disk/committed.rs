@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 
 use super::directory::DataDir;
 use super::error::{DiskError, IoContext};
-use super::log_text::{LogEnd, has_entry_and_checksum};
+use super::log_text::{LogPrefix, has_entry_and_checksum};
 use super::ownership::{CheckError, FileId};
 use crate::text::checksum::crc32;
 use crate::text::{Tokens, find};
@@ -64,7 +64,7 @@ impl CommitFile {
     }
 
     /// Saves `committed`: the id of the last committed entry, and the log's checksum up to it.
-    pub(super) fn write(&mut self, committed: LogEnd) -> Result<(), DiskError> {
+    pub(super) fn write(&mut self, committed: LogPrefix) -> Result<(), DiskError> {
         // The file is put back only after a successful write, so an error closes it.
         let mut open_file = match self.open_file.take() {
             Some(open_file) => open_file,
@@ -94,13 +94,13 @@ impl CommitFile {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReadOutcome {
     /// The saved commit, if there is one that can be trusted.
-    pub(crate) commit: Option<LogEnd>,
+    pub(crate) commit: Option<LogPrefix>,
     /// What is wrong with the file, if anything.
     problem: Option<String>,
 }
 
 impl ReadOutcome {
-    fn trusted(commit: LogEnd) -> ReadOutcome {
+    fn trusted(commit: LogPrefix) -> ReadOutcome {
         ReadOutcome { commit: Some(commit), problem: None }
     }
 
@@ -111,7 +111,7 @@ impl ReadOutcome {
 
 /// Returns the saved commit if it can be trusted. If the file is damaged or unreadable, adds a message for the operator
 /// to `notes`.
-pub(super) fn read(dir: &Path, log: &Persistent, notes: &mut Vec<String>) -> Option<LogEnd> {
+pub(super) fn read(dir: &Path, log: &Persistent, notes: &mut Vec<String>) -> Option<LogPrefix> {
     let path = dir.join(FILE_NAME);
     let outcome = match read_bytes(&path) {
         Ok(bytes) => decode(&bytes, log),
@@ -150,8 +150,8 @@ pub(super) fn discard(dir: &DataDir, notes: &mut Vec<String>) -> Result<(), Disk
 }
 
 /// Returns the two lines of the file.
-pub(crate) fn encode(end: LogEnd) -> String {
-    let line = format!("{} {:08x}", end.last, end.sum);
+pub(crate) fn encode(end: LogPrefix) -> String {
+    let line = format!("{} {:08x}", end.last, end.checksum);
     let crc = crc32(0, line.as_bytes());
     format!("{line}\ncrc={crc:08x}\n")
 }
@@ -181,17 +181,17 @@ pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> ReadOutcome {
 }
 
 /// Parses the first line, and also returns the bytes after it.
-fn split_first_line(bytes: &[u8]) -> Option<(LogEnd, &[u8])> {
+fn split_first_line(bytes: &[u8]) -> Option<(LogPrefix, &[u8])> {
     let newline = find(bytes, b'\n')?;
     let line = str::from_utf8(&bytes[..newline]).ok()?;
     let rest = &bytes[newline + 1..];
 
     let mut tokens = Tokens::new(line);
     let last = tokens.value("the entry").ok()?;
-    let sum = tokens.value("the checksum").ok()?;
+    let checksum = tokens.value("the checksum").ok()?;
     tokens.end().ok()?;
 
-    Some((LogEnd { last, sum }, rest))
+    Some((LogPrefix { last, checksum }, rest))
 }
 
 /// Versions up to 0.7.0 read and write only the first line. In their files, the `rest` after it is empty, or left over
@@ -212,11 +212,11 @@ mod tests {
     use super::*;
     use crate::types::{EntryId, MAX_NUMBER};
 
-    fn end(index: u64, term: u64) -> LogEnd {
-        LogEnd { last: EntryId::new(index, term), sum: 0x8f91_2eb4 }
+    fn end(index: u64, term: u64) -> LogPrefix {
+        LogPrefix { last: EntryId::new(index, term), checksum: 0x8f91_2eb4 }
     }
 
-    fn read_without_log(dir: &TempDir) -> (Option<LogEnd>, Option<String>) {
+    fn read_without_log(dir: &TempDir) -> (Option<LogPrefix>, Option<String>) {
         let mut notes = Vec::new();
         let commit = read(&dir.0, &Persistent::default(), &mut notes);
         (commit, notes.pop())
@@ -228,7 +228,7 @@ mod tests {
         let mut wal = dir.open().unwrap().wal;
         assert_eq!(read_without_log(&dir), (None, None));
         for commit in [end(MAX_NUMBER, MAX_NUMBER), end(12345, 1), end(5, 2)] {
-            wal.try_save_commit(commit).unwrap();
+            wal.save_commit(commit).unwrap();
             assert_eq!(read_without_log(&dir), (Some(commit), None));
         }
         for invalid in ["\n", "5@1", "5@1 8f912eb4", "5@1 8f912eb4 x\n", "5 8f912eb4\n", "\0\0\0\0"] {
@@ -240,7 +240,7 @@ mod tests {
     #[test]
     fn flipped_bits_are_reported_and_never_yield_another_entry() {
         let (_, history) = sample_log(&TempDir::new());
-        let saved = LogEnd { sum: history.checksum(4), ..end(4, 3) };
+        let saved = LogPrefix { checksum: history.checksum(4), ..end(4, 3) };
         let text = encode(saved);
         for first in 0..8 * text.len() {
             // If both are equal, one bit is flipped.
@@ -267,13 +267,13 @@ mod tests {
     fn outdated_checksum_counts_if_the_log_has_the_entry() {
         let dir = TempDir::new();
         let (mut wal, history) = sample_log(&dir);
-        wal.try_save_commit(end(2, 1)).unwrap();
+        wal.save_commit(end(2, 1)).unwrap();
         drop(wal);
         // This is how 0.7.0 writes the file.
         let mut file = File::options().write(true).open(dir.0.join(FILE_NAME)).unwrap();
         writeln!(file, "7@3 {:08x}", history.checksum(7)).unwrap();
         let opened = dir.open().unwrap();
-        assert_eq!(opened.committed, Some(LogEnd { sum: history.checksum(7), ..end(7, 3) }));
+        assert_eq!(opened.committed, Some(LogPrefix { checksum: history.checksum(7), ..end(7, 3) }));
         assert!(matches!(&opened.notes[..], [note] if note.ends_with("the log confirms entry 7@3")));
     }
 
@@ -284,14 +284,14 @@ mod tests {
         let path = dir.0.join(FILE_NAME);
         std::os::unix::fs::symlink("/dev/full", &path).unwrap();
         let mut wal = dir.open().unwrap().wal;
-        assert!(wal.try_save_commit(end(1, 1)).unwrap_err().no_room);
+        assert!(wal.save_commit(end(1, 1)).unwrap_err().is_disk_full);
         fs::remove_file(&path).unwrap();
-        wal.try_save_commit(end(2, 1)).unwrap();
+        wal.save_commit(end(2, 1)).unwrap();
         assert_eq!(read_without_log(&dir).0, Some(end(2, 1)));
 
         fs::remove_file(&path).unwrap();
         wal.check_files().unwrap();
-        wal.try_save_commit(end(3, 1)).unwrap();
+        wal.save_commit(end(3, 1)).unwrap();
         assert_eq!(read_without_log(&dir).0, Some(end(3, 1)));
     }
 }

@@ -16,7 +16,7 @@ use std::path::Path;
 use super::files_tests::{History, receive, sample_log, wait_for_files};
 use super::log_text::Corruption;
 use super::tests::{CLUSTER_SIZE, NODE, OWNER, TempDir, encode_log, entry, read_trimmed, recover, vote};
-use super::{Owner, Receiver, Wal, open};
+use super::{Owner, SnapshotReceiver, Wal, open};
 use crate::types::{DiskId, Persistent, Record, SnapshotMeta};
 
 /// The contents of a data directory by file name, except for `lock` and `format`.
@@ -108,7 +108,7 @@ fn assert_recovers(files: &Files, history: &History, base: u64, crash_point: &st
     let padded: Vec<_> = logs.iter().map(|(number, bytes)| (*number, [bytes, &[0; 50][..]].concat())).collect();
     let padded: Vec<_> = padded.iter().map(|(number, bytes)| (*number, &bytes[..])).collect();
     assert_eq!(recover(&snapshots, &padded).as_ref(), Ok(&recovered), "{crash_point}");
-    recovered.discard
+    recovered.files_to_remove
 }
 
 /// Writes a log, rotates it at entry 3, optionally publishes the snapshot, and appends two entries. Also returns the
@@ -203,7 +203,7 @@ fn recovers_from_any_torn_write_during_install() {
         let mut new = old.clone();
         new.apply(&[vote(5, 2), Record::Truncate { from: 9 }, entry(9, 5, "IX"), entry(10, 5, "X")]);
         let (meta, text) = new.snapshot(10);
-        let incoming = receive(&mut Receiver::new(&dir.0), (meta, text.clone()));
+        let incoming = receive(&mut SnapshotReceiver::new(&dir.0), (meta, text.clone()));
         assert_eq!(incoming.store().identity(), new.store(10).identity());
         let (file, store) = wal.install(&new.opening_records(10), incoming).unwrap();
         assert_eq!((file.meta(), store), (meta, new.store(10)));
@@ -230,7 +230,7 @@ fn crash_while_installing_a_redundant_snapshot_loses_nothing() {
     let dir = TempDir::new();
     let (mut wal, history) = sample_log(&dir);
     let before = files(&dir.0);
-    let incoming = receive(&mut Receiver::new(&dir.0), history.snapshot(6));
+    let incoming = receive(&mut SnapshotReceiver::new(&dir.0), history.snapshot(6));
     wal.install(&history.opening_records(6), incoming).unwrap();
     let new_wal = read_trimmed(&wal.active.path);
     for state in torn_writes(&new_wal) {
@@ -251,18 +251,18 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
     let (meta, _) = history.snapshot(2);
     let assert_rejected =
         |snapshots: &[(u64, SnapshotMeta)], logs: &[(u64, &[u8])], file_number: u64, expected: &str| {
-            let Corruption { file, what, .. } = recover(snapshots, logs).map(|_| expected).unwrap_err();
+            let Corruption { file, problem, .. } = recover(snapshots, logs).map(|_| expected).unwrap_err();
             assert!(
-                file == file_number && what.contains(expected),
-                "wal.{file}: {what}, not wal.{file_number}: {expected}"
+                file == file_number && problem.contains(expected),
+                "wal.{file}: {problem}, not wal.{file_number}: {expected}"
             );
         };
     // Valid directories.
     recover(&[], &[(1, &wal1)]).unwrap();
     recover(&[], &[(1, &wal1), (2, &wal2)]).unwrap();
     recover(&[(2, meta)], &[(2, &wal2)]).unwrap();
-    assert_eq!(recover(&[(2, meta)], &[(2, &wal2), (1, b"rubbish")]).unwrap().discard, [1]);
-    assert_eq!(recover(&[], &[]).unwrap().active, 1);
+    assert_eq!(recover(&[(2, meta)], &[(2, &wal2), (1, b"rubbish")]).unwrap().files_to_remove, [1]);
+    assert_eq!(recover(&[], &[]).unwrap().active_file_number, 1);
 
     // Missing files.
     assert_rejected(&[], &[(2, &wal2)], 1, "the file is missing, and so is snapshot.2, but wal.2 exists");
@@ -303,7 +303,7 @@ fn corruption_that_no_crash_can_cause_is_rejected() {
     // An interrupted install leaves a log file without its snapshot. It is discarded, unless more was written after it.
     let unknown_base = Record::Base { id: crate::types::EntryId::new(9, 1), checksum: 1 };
     let missing_base = encode_log(&OWNER, &[vec![unknown_base.clone(), vote(1, 1)]]).0;
-    assert_eq!(recover(&[], &[(1, &wal1), (2, &missing_base)]).unwrap().discard, [2]);
+    assert_eq!(recover(&[], &[(1, &wal1), (2, &missing_base)]).unwrap().files_to_remove, [2]);
     let continued = encode_log(&OWNER, &[vec![unknown_base, vote(1, 1)], vec![entry(10, 1, "ten")]]).0;
     assert_rejected(&[], &[(1, &wal1), (2, &continued)], 2, "the snapshot of its base record is missing");
     assert_rejected(&[], &[(1, &wal1), (2, &missing_base), (3, &wal2)], 2, "because wal.3 exists");
@@ -345,7 +345,7 @@ fn flipped_bit_in_a_later_file_is_detected() {
         let mut damaged = opening.clone();
         damaged[i] ^= 1 << (i % 8);
         let recovered = recover(&[], &[(1, &wal1), (2, &damaged)]).unwrap();
-        assert_eq!((recovered.discard, recovered.log.persistent), (vec![2], before.clone()), "byte {i}");
+        assert_eq!((recovered.files_to_remove, recovered.log.persistent), (vec![2], before.clone()), "byte {i}");
         assert_eq!(recover(&[(2, meta)], &[(2, &damaged)]).unwrap_err().file, 2, "byte {i}");
     }
 }

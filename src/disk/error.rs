@@ -15,16 +15,16 @@ use super::log_text::{Corruption, wal_name};
 pub struct DiskError {
     pub path: PathBuf,
     /// A description of the problem, with the line number and byte offset if known.
-    pub what: String,
+    pub problem: String,
     /// Advice on how to fix the problem.
     pub help: String,
     /// Whether the disk is full, or a quota or file size limit is reached.
-    pub no_room: bool,
+    pub is_disk_full: bool,
 }
 
 impl fmt::Display for DiskError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}; help: {}", self.path.display(), self.what, self.help)
+        write!(f, "{}: {}; help: {}", self.path.display(), self.problem, self.help)
     }
 }
 
@@ -62,10 +62,10 @@ pub(super) fn is_unsupported(error: &io::Error) -> bool {
     is_enotsup || matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported)
 }
 
-/// Returns the error for a corrupt log file in `dir`. If another version of the program wrote the file (`is_foreign`),
+/// Returns the error for a corrupt log file in `dir`. If another version of the program wrote the file (`is_from_other_version`),
 /// the advice is to run that version.
 pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
-    let help = if corruption.is_foreign { HELP_OTHER_VERSION } else { HELP_DATA_LOST };
+    let help = if corruption.is_from_other_version { HELP_OTHER_VERSION } else { HELP_DATA_LOST };
     let path = dir.join(wal_name(corruption.file));
     DiskError::new(&path, corruption.to_string(), help)
 }
@@ -76,16 +76,16 @@ impl DiskError {
     }
 
     pub(super) fn new(path: &Path, message: impl Into<String>, help: impl Into<String>) -> DiskError {
-        DiskError { path: path.to_owned(), what: message.into(), help: help.into(), no_room: false }
+        DiskError { path: path.to_owned(), problem: message.into(), help: help.into(), is_disk_full: false }
     }
 
     /// Wraps an I/O error in the message "cannot `action`", with advice that depends on the error's kind.
     pub(super) fn io(path: &Path, action: &str, error: &io::Error) -> DiskError {
         DiskError {
             path: path.to_owned(),
-            what: format!("cannot {action}: {error}"),
+            problem: format!("cannot {action}: {error}"),
             help: advice_for(path, error).to_owned(),
-            no_room: is_out_of_space(error),
+            is_disk_full: is_out_of_space(error),
         }
     }
 }

@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 
 use super::log_text::checksum_up_to;
 use super::tests::{TempDir, entry, read_trimmed, vote};
-use super::{DiskError, Opened, Published, Received, ReceivedSnapshot, Receiver, SnapshotFile, SnapshotJob, Wal};
+use super::{
+    ChunkOutcome, DiskError, Opened, Published, ReceivedSnapshot, SnapshotFile, SnapshotJob, SnapshotReceiver, Wal,
+};
 use crate::store::KvStore;
 use crate::store::snapshot;
 use crate::test_util::{assert_linear_time, cpu_time};
@@ -109,10 +111,10 @@ impl History {
 }
 
 impl Published {
-    /// Returns the snapshot if it became the current one (`InPlace`). Panics if it was outdated.
+    /// Returns the snapshot if it became the current one (`Current`). Panics if it was outdated.
     pub(super) fn unwrap(self) -> Arc<SnapshotFile> {
         match self {
-            Published::InPlace(file) => file,
+            Published::Current(file) => file,
             Published::Outdated(temp_file) => panic!("outdated: {temp_file:?}"),
         }
     }
@@ -152,7 +154,7 @@ pub(super) fn wait_for_files(dir: &Path, expected: &[&str]) {
     }
 }
 
-/// Splits a snapshot's text into chunks for a `Receiver` to store.
+/// Splits a snapshot's text into chunks for a `SnapshotReceiver` to store.
 pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<StoreChunk> {
     let mut chunks = Vec::new();
     let mut start = 0;
@@ -165,12 +167,14 @@ pub(super) fn chunks(meta: SnapshotMeta, text: &str, max_bytes: usize) -> Vec<St
 }
 
 /// Passes a snapshot to `receiver` in small chunks, and returns the complete, verified file.
-pub(super) fn receive(receiver: &mut Receiver, (meta, text): (SnapshotMeta, String)) -> ReceivedSnapshot {
+pub(super) fn receive(receiver: &mut SnapshotReceiver, (meta, text): (SnapshotMeta, String)) -> ReceivedSnapshot {
     for chunk in chunks(meta, &text, 50) {
-        match receiver.store(&chunk).unwrap() {
-            Received::Through(received_bytes) => assert!(received_bytes < meta.bytes && received_bytes > chunk.offset),
-            Received::Whole(stored) => return *stored,
-            Received::Broken(reason) => panic!("{reason}"),
+        match receiver.store_chunk(&chunk).unwrap() {
+            ChunkOutcome::Partial(received_bytes) => {
+                assert!(received_bytes < meta.bytes && received_bytes > chunk.offset)
+            }
+            ChunkOutcome::Whole(stored) => return *stored,
+            ChunkOutcome::Discarded(reason) => panic!("{reason}"),
         }
     }
     panic!("incomplete after the last chunk")
@@ -232,7 +236,7 @@ fn publish_returns_an_outdated_snapshot() {
     let (mut wal, mut history) = sample_log(&dir);
     let job = history.rotate(&mut wal, 3).unwrap();
     history.apply(&[entry(8, 3, "eight")]);
-    let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(8));
+    let stored = receive(&mut SnapshotReceiver::new(&dir.0), history.snapshot(8));
     wal.install(&history.opening_records(8), stored).unwrap();
     wait_for_files(&dir.0, &["wal.3", "snapshot.3"]);
     // The sealed log files are already deleted, but the snapshot job does not need them.
@@ -252,13 +256,13 @@ fn publish_returns_an_outdated_snapshot() {
 fn dropped_snapshot_leaves_no_file() {
     let dir = TempDir::new();
     let (_wal, history) = sample_log(&dir);
-    let mut receiver = Receiver::new(&dir.0);
+    let mut receiver = SnapshotReceiver::new(&dir.0);
     let first = receive(&mut receiver, history.snapshot(4));
     // A second transfer starts before the first snapshot is installed, and is aborted by a third.
     let (meta, text) = history.snapshot(5);
-    receiver.store(&chunks(meta, &text, 50)[0]).unwrap();
+    receiver.store_chunk(&chunks(meta, &text, 50)[0]).unwrap();
     let (meta, text) = history.snapshot(4);
-    receiver.store(&chunks(meta, &text, 50)[0]).unwrap();
+    receiver.store_chunk(&chunks(meta, &text, 50)[0]).unwrap();
     assert_eq!(names(&dir.0), name_set(&["wal.1", "received.1.tmp", "received.3.tmp"]));
     assert_eq!(fs::read_to_string(dir.0.join("received.1.tmp")).unwrap(), text);
     drop(first);
@@ -272,14 +276,14 @@ fn invalid_chunk_or_snapshot_aborts_the_transfer() {
     let (_wal, history) = sample_log(&dir);
     let (meta, text) = history.snapshot(7);
     let (other, _) = history.snapshot(6);
-    let mut receiver = Receiver::new(&dir.0);
+    let mut receiver = SnapshotReceiver::new(&dir.0);
     let mut assert_aborted = |chunks: &[(SnapshotMeta, usize, &str)], reason: &str| {
         for (i, (meta, offset, data)) in chunks.iter().enumerate() {
             let chunk = StoreChunk { meta: *meta, offset: *offset as u64, data: (*data).into() };
-            match receiver.store(&chunk).unwrap() {
-                Received::Through(_) => assert!(i + 1 < chunks.len(), "{reason}"),
-                Received::Broken(error) => assert!(i + 1 == chunks.len() && error.contains(reason), "{error}"),
-                Received::Whole(_) => panic!("{reason}: accepted as complete"),
+            match receiver.store_chunk(&chunk).unwrap() {
+                ChunkOutcome::Partial(_) => assert!(i + 1 < chunks.len(), "{reason}"),
+                ChunkOutcome::Discarded(error) => assert!(i + 1 == chunks.len() && error.contains(reason), "{error}"),
+                ChunkOutcome::Whole(_) => panic!("{reason}: accepted as complete"),
             }
         }
         assert_eq!(names(&dir.0), name_set(&["wal.1"]), "{reason}");
@@ -308,17 +312,17 @@ fn snapshot_is_read_in_chunks_of_any_size() {
     for max_bytes in (4..40).chain([1000, 1 << 20]) {
         let mut output = String::new();
         while (output.len() as u64) < meta.bytes {
-            let chunk = file.chunk(output.len() as u64, max_bytes).unwrap();
+            let chunk = file.read_chunk(output.len() as u64, max_bytes).unwrap();
             assert!(!chunk.is_empty() && chunk.len() <= max_bytes);
             output.push_str(&chunk);
         }
         assert_eq!(output, text);
     }
-    assert_eq!(file.chunk(meta.bytes, 100).unwrap(), "");
-    assert!(file.chunk(meta.bytes + 1, 100).is_err());
+    assert_eq!(file.read_chunk(meta.bytes, 100).unwrap(), "");
+    assert!(file.read_chunk(meta.bytes + 1, 100).is_err());
     let emoji_offset = text.find('🦀').unwrap() as u64;
-    assert!(file.chunk(emoji_offset, 3).is_err(), "too small for one character");
-    assert!(file.chunk(emoji_offset + 1, 100).is_err(), "within a character");
+    assert!(file.read_chunk(emoji_offset, 3).is_err(), "too small for one character");
+    assert!(file.read_chunk(emoji_offset + 1, 100).is_err(), "within a character");
 }
 
 #[test]
@@ -342,7 +346,7 @@ fn any_failure_closes_the_log_permanently() {
         let (mut wal, history) = sample_log(&dir);
         fs::create_dir_all(dir.0.join("snapshot.2/content")).unwrap();
         let error = if is_install {
-            let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
+            let stored = receive(&mut SnapshotReceiver::new(&dir.0), history.snapshot(7));
             wal.install(&history.opening_records(7), stored).unwrap_err()
         } else {
             let temp_file = history.rotate(&mut wal, 5).unwrap().write_temp_file().unwrap();
@@ -356,7 +360,7 @@ fn any_failure_closes_the_log_permanently() {
     // The snapshot must not be renamed before its log file exists.
     let dir = TempDir::new();
     let (mut wal, history) = sample_log(&dir);
-    let stored = receive(&mut Receiver::new(&dir.0), history.snapshot(7));
+    let stored = receive(&mut SnapshotReceiver::new(&dir.0), history.snapshot(7));
     fs::create_dir(dir.0.join("wal.2")).unwrap();
     wal.install(&history.opening_records(7), stored).unwrap_err();
     assert_eq!(names(&dir.0), name_set(&["wal.1", "wal.2"]));

@@ -19,8 +19,8 @@
 
 use super::log_line::{RecordPosition, check_line, find_later_record};
 use super::log_text::{
-    Corruption, FIRST_BATCH, FIRST_FILE, HEADER_POSITION, LogEnd, MAX_OWNER_BYTES, OPENING_BATCH, Scanned,
-    checksum_up_to,
+    Corruption, FIRST_FILE, HEADER_BATCH, HEADER_POSITION, LogPrefix, MAX_HEADER_LINE_BYTES, OPENING_BATCH,
+    ScannedFile, checksum_up_to,
 };
 use super::record::{Owner, WalLine, parse_line};
 use crate::text::find;
@@ -33,7 +33,7 @@ pub(super) enum BaseSource {
     /// The log that the earlier files have built. Its checksum up to `previous_base`, the base of the previous file, is
     /// already verified, and need not be computed again.
     EarlierFiles {
-        previous_base: Option<LogEnd>,
+        previous_base: Option<LogPrefix>,
     },
 }
 
@@ -44,8 +44,8 @@ pub(super) fn scan_file(
     bytes: &[u8],
     state: &mut Persistent,
     base_source: BaseSource,
-) -> Result<Scanned, Corruption> {
-    let scanned = Scanned::default();
+) -> Result<ScannedFile, Corruption> {
+    let scanned = ScannedFile::default();
     let mut scanner =
         Scanner { file, base_source, bytes, state, offset: 0, line_number: 1, partial_batch: None, scanned };
 
@@ -93,7 +93,7 @@ struct Scanner<'a> {
     /// The records since the last complete batch, if any.
     partial_batch: Option<PartialBatch>,
     /// The result so far.
-    scanned: Scanned,
+    scanned: ScannedFile,
 }
 
 impl Scanner<'_> {
@@ -159,7 +159,7 @@ impl Scanner<'_> {
 
     /// Adds a record, which ends at byte `end`, to the current batch. Applies the batch once it is complete.
     fn add_record(&mut self, position: RecordPosition, record: Record, end: usize) -> Result<(), String> {
-        if position.batch == FIRST_BATCH {
+        if position.batch == HEADER_BATCH {
             return Err("the first record must name the node".to_owned());
         }
         self.track_base(position, &record)?;
@@ -191,7 +191,7 @@ impl Scanner<'_> {
         }
 
         match *record {
-            Record::Base { id, checksum } => self.scanned.base = Some(LogEnd { last: id, sum: checksum }),
+            Record::Base { id, checksum } => self.scanned.base = Some(LogPrefix { last: id, checksum }),
             Record::Truncate { from } => {
                 // The base is committed, so Raft never truncates it, unless an operator restores the other nodes from
                 // old backups. They may then elect a leader that lacks the entry. If the snapshot was never written,
@@ -224,20 +224,20 @@ impl Scanner<'_> {
     }
 
     /// Returns whether `base_source` contains the entry `base`. Fails if the two contradict each other.
-    fn source_has_base(&self, base: LogEnd) -> Result<bool, String> {
+    fn source_has_base(&self, base: LogPrefix) -> Result<bool, String> {
         match self.base_source {
             BaseSource::Snapshot(meta) => {
                 if meta.last != base.last {
                     return Err(format!("the file starts after {}, but the snapshot ends at {}", base.last, meta.last));
                 }
-                check_base_sum(base, "the snapshot", meta.checksum)?;
+                check_base_checksum(base, "the snapshot", meta.checksum)?;
             }
             BaseSource::EarlierFiles { previous_base } => {
                 if !self.state.has(base.last) {
                     return Ok(false);
                 }
                 let sum = checksum_up_to(self.state, previous_base, base.last);
-                check_base_sum(base, "the previous log file", sum)?;
+                check_base_checksum(base, "the previous log file", sum)?;
             }
         }
         Ok(true)
@@ -254,20 +254,20 @@ impl Scanner<'_> {
             return Err("the file has entries, but the snapshot of its base record is missing".to_owned());
         }
 
-        // `unfounded` means that the log up to the file's base is missing.
-        self.scanned.unfounded = true;
+        // `lacks_base` means that the log up to the file's base is missing.
+        self.scanned.lacks_base = true;
         Ok(())
     }
 
     /// Marks the file as valid up to byte `end`, where `batch` ends.
     fn finish_batch(&mut self, batch: u64, end: usize) {
         if self.is_opening_batch(batch) {
-            // `opening` is the size in bytes of the file's first write, which has the header and the opening batch.
-            self.scanned.opening = end;
-            // `last_batch_at` is the byte offset of the write that contained the batch.
-            self.scanned.last_batch_at = 0;
+            // `opening_len` is the size in bytes of the file's first write, which has the header and the opening batch.
+            self.scanned.opening_len = end;
+            // `last_write_offset` is the byte offset of the write that contained the batch.
+            self.scanned.last_write_offset = 0;
         } else {
-            self.scanned.last_batch_at = self.scanned.valid_len;
+            self.scanned.last_write_offset = self.scanned.valid_len;
         }
 
         self.scanned.last_batch = batch;
@@ -280,17 +280,19 @@ impl Scanner<'_> {
     }
 
     /// Ends the scan at an invalid line. Succeeds if the line is part of a torn write, and fails otherwise.
-    fn accept_if_torn_write(self, error: LineError) -> Result<Scanned, Corruption> {
-        let what = match error {
-            LineError::Damaged(what) => what,
-            LineError::Misplaced(what) => return Err(self.problem_here(what)),
-            LineError::UnknownRecord(what) => return Err(Corruption { is_foreign: true, ..self.problem_here(what) }),
+    fn accept_if_torn_write(self, error: LineError) -> Result<ScannedFile, Corruption> {
+        let problem = match error {
+            LineError::Damaged(problem) => problem,
+            LineError::Misplaced(problem) => return Err(self.problem_here(problem)),
+            LineError::UnknownRecord(problem) => {
+                return Err(Corruption { is_from_other_version: true, ..self.problem_here(problem) });
+            }
         };
 
         // The damaged line belongs to one write. A write contains one batch, except that a header shares its write
         // with the opening batch, if the file has one.
         let damaged_batch = self.scanned.last_batch + 1;
-        let shares_write = damaged_batch == FIRST_BATCH && self.file > FIRST_FILE;
+        let shares_write = damaged_batch == HEADER_BATCH && self.file > FIRST_FILE;
         let last_batch_of_write = if shares_write { OPENING_BATCH } else { damaged_batch };
 
         // A record from a later write proves that the damaged line had been synced.
@@ -298,32 +300,40 @@ impl Scanner<'_> {
         if let Some((offset_in_rest, position)) = find_later_record(rest, last_batch_of_write + 1) {
             let offset = self.offset + offset_in_rest;
             return Err(self.problem_here(format!(
-                "{what}; this is not an interrupted write, because record {position} of a later batch follows at byte \
+                "{problem}; this is not an interrupted write, because record {position} of a later batch follows at byte \
                  {offset}"
             )));
         }
 
         // The first write to `wal.1` contains only the header, so tearing it cannot leave a long file.
-        if last_batch_of_write == FIRST_BATCH && self.bytes.len() > MAX_OWNER_BYTES {
-            let what = format!("{what}; the file is too long for an interrupted write of its first record");
-            return Err(self.problem_here(what));
+        if last_batch_of_write == HEADER_BATCH && self.bytes.len() > MAX_HEADER_LINE_BYTES {
+            let problem = format!("{problem}; the file is too long for an interrupted write of its first record");
+            return Err(self.problem_here(problem));
         }
 
-        let torn_write = self.problem_here(what);
-        Ok(Scanned { torn: Some(torn_write), ..self.scanned })
+        let torn_write = self.problem_here(problem);
+        Ok(ScannedFile { torn_write: Some(torn_write), ..self.scanned })
     }
 
     /// Describes a problem at the current line.
-    fn problem_here(&self, what: String) -> Corruption {
-        Corruption { file: self.file, line: self.line_number, offset: self.offset, what, is_foreign: false }
+    fn problem_here(&self, problem: String) -> Corruption {
+        Corruption {
+            file: self.file,
+            line: self.line_number,
+            offset: self.offset,
+            problem,
+            is_from_other_version: false,
+        }
     }
 }
 
 /// Fails unless the checksum of the log up to `base` is the same in this file and in `source`.
-fn check_base_sum(base: LogEnd, source: &str, source_sum: u32) -> Result<(), String> {
-    let LogEnd { last, sum } = base;
-    if source_sum != sum {
-        return Err(format!("{source} has checksum {source_sum:08x} through {last}, but this file has {sum:08x}"));
+fn check_base_checksum(base: LogPrefix, source: &str, source_checksum: u32) -> Result<(), String> {
+    let LogPrefix { last, checksum } = base;
+    if source_checksum != checksum {
+        return Err(format!(
+            "{source} has checksum {source_checksum:08x} through {last}, but this file has {checksum:08x}"
+        ));
     }
     Ok(())
 }

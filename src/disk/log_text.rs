@@ -1,7 +1,7 @@
 //! The text format of the write-ahead log, which consists of the files `wal.1`, `wal.2` …
 //!
 //! `wal.rs` writes the files with [`encode_header`] and [`encode_batch`]. At startup, `log_scan.rs` parses each file,
-//! and returns a [`Scanned`].
+//! and returns a [`ScannedFile`].
 //!
 //! # Batches
 //!
@@ -36,7 +36,7 @@
 //! 4abc2717 2.3/3 entry 101@3 append "SET 5"
 //! ```
 //!
-//! `sum` is the log's *running checksum*: one checksum over all entries from index 1 up to the base.
+//! `checksum` is the log's *running checksum*: one checksum over all entries from index 1 up to the base.
 
 use std::fmt;
 
@@ -49,14 +49,14 @@ use crate::types::{EntryId, MAX_NUMBER, Persistent, Record};
 /// The number of the first log file.
 pub const FIRST_FILE: u64 = 1;
 /// The batch number of the header, which identifies the node.
-pub const FIRST_BATCH: u64 = 1;
+pub const HEADER_BATCH: u64 = 1;
 /// The number of the opening batch, which follows the header in every file but the first.
 pub const OPENING_BATCH: u64 = 2;
 /// An upper bound on the length of the header line, which names the [`Owner`].
-pub const MAX_OWNER_BYTES: usize = 128;
+pub const MAX_HEADER_LINE_BYTES: usize = 128;
 
 /// The position of the header, which is the only record of its batch.
-pub(super) const HEADER_POSITION: RecordPosition = RecordPosition { batch: FIRST_BATCH, pos: 1, count: 1 };
+pub(super) const HEADER_POSITION: RecordPosition = RecordPosition { batch: HEADER_BATCH, pos: 1, count: 1 };
 
 /// Returns the name of the log file with the given number.
 pub fn wal_name(number: u64) -> String {
@@ -65,16 +65,16 @@ pub fn wal_name(number: u64) -> String {
 
 /// A prefix of the log, identified by its last entry and its checksum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogEnd {
+pub struct LogPrefix {
     /// The last entry of the prefix.
     pub last: EntryId,
     /// The running checksum of all entries up to and including `last`.
-    pub sum: u32,
+    pub checksum: u32,
 }
 
 /// The result of parsing a log file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scanned {
+pub struct ScannedFile {
     /// The owner in the header. `None` if the file has no complete header, as in a new data directory.
     pub owner: Option<Owner>,
     /// The term, the vote and the log, after the records of the earlier files and of this one.
@@ -82,19 +82,19 @@ pub struct Scanned {
     /// The number of the last complete batch, or 0 if there is none.
     pub last_batch: u64,
     /// The byte offset of the write that contained that batch. Startup repeats this write, in case it was not synced.
-    pub last_batch_at: usize,
+    pub last_write_offset: usize,
     /// The number of bytes in complete batches. The rest of the file must be truncated.
     pub valid_len: usize,
     /// If the file ends in a torn write, what is wrong with it.
-    pub torn: Option<Corruption>,
+    pub torn_write: Option<Corruption>,
     /// The file's base. `None` for `wal.1`, which has none. Also `None` if a leader has since overwritten that entry,
     /// which is possible only if other nodes were restored from old backups.
-    pub base: Option<LogEnd>,
+    pub base: Option<LogPrefix>,
     /// The size in bytes of the header and the opening batch together; 0 for `wal.1`.
-    pub opening: usize,
+    pub opening_len: usize,
     /// True if the file must be discarded, because the log up to its base is missing. To install a leader's snapshot,
     /// a node first writes `wal.N`, and then renames the snapshot to `snapshot.N`. A crash in between causes this.
-    pub unfounded: bool,
+    pub lacks_base: bool,
 }
 
 /// The location and description of invalid data in a log file: either a torn write, or damage to synced data.
@@ -107,14 +107,14 @@ pub struct Corruption {
     /// The byte offset of the start of that line.
     pub offset: usize,
     /// A description of the error.
-    pub what: String,
+    pub problem: String,
     /// Whether the line is intact but was written by another version of the program, so that no data is lost.
-    pub is_foreign: bool,
+    pub is_from_other_version: bool,
 }
 
 impl fmt::Display for Corruption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}, byte {}: {}", self.line, self.offset, self.what)
+        write!(f, "line {}, byte {}: {}", self.line, self.offset, self.problem)
     }
 }
 
@@ -125,7 +125,7 @@ pub fn encode_header(owner: &Owner, out: &mut String) {
 
 /// Appends `records` to `out` as batch number `batch`.
 pub fn encode_batch(batch: u64, records: &[Record], out: &mut String) {
-    assert!(FIRST_BATCH < batch && batch <= MAX_NUMBER, "batch {batch}");
+    assert!(HEADER_BATCH < batch && batch <= MAX_NUMBER, "batch {batch}");
 
     let count = records.len() as u64;
     for (record, pos) in records.iter().zip(1..) {
@@ -151,9 +151,9 @@ pub(super) fn trim_trailing_nuls(mut bytes: &[u8]) -> &[u8] {
 ///
 /// `checkpoint` only saves time. If the caller knows the checksum up to entry 100 and asks for entry 120, just the
 /// entries 101 to 120 are read.
-pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: EntryId) -> u32 {
+pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogPrefix>, id: EntryId) -> u32 {
     // `log.entries` holds the entries after this prefix.
-    let compacted = LogEnd { last: log.base, sum: log.base_checksum };
+    let compacted = LogPrefix { last: log.base, checksum: log.base_checksum };
 
     let usable_indexes = compacted.last.index..=id.index;
     let known = match checkpoint {
@@ -164,12 +164,12 @@ pub(super) fn checksum_up_to(log: &Persistent, checkpoint: Option<LogEnd>, id: E
     // Extend the known checksum by each later entry, up to and including `id`.
     let start = (known.last.index - compacted.last.index) as usize;
     let end = (id.index - compacted.last.index) as usize;
-    log.entries[start..end].iter().fold(known.sum, chain_entry)
+    log.entries[start..end].iter().fold(known.checksum, chain_entry)
 }
 
 /// Returns whether `log` has the entry `end.last`, and the same checksum up to it.
-pub(super) fn has_entry_and_checksum(log: &Persistent, end: LogEnd) -> bool {
-    log.has(end.last) && checksum_up_to(log, None, end.last) == end.sum
+pub(super) fn has_entry_and_checksum(log: &Persistent, end: LogPrefix) -> bool {
+    log.has(end.last) && checksum_up_to(log, None, end.last) == end.checksum
 }
 
 /// Returns the owner in the header of a log file, or `None` if the header is invalid.

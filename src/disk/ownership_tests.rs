@@ -11,7 +11,7 @@ use super::{CheckError, Wal};
 #[track_caller]
 fn assert_lost(wal: &mut Wal, how: &str) {
     let result = wal.check_files();
-    assert!(matches!(&result, Err(CheckError::Lost(error)) if error.what.contains(how)), "{result:?}");
+    assert!(matches!(&result, Err(CheckError::Lost(error)) if error.problem.contains(how)), "{result:?}");
 }
 
 #[test]
@@ -123,18 +123,18 @@ fn no_snapshot_step_changes_a_replaced_directory() {
         let (mut wal, history) = sample_log(&dir);
         let written = history.rotate(&mut wal, 4).unwrap().write_temp_file().unwrap();
         let job = history.rotate(&mut wal, 5).unwrap();
-        let (mut receiver, (meta, text)) = (wal.receiver(), history.snapshot(7));
+        let (mut receiver, (meta, text)) = (wal.snapshot_receiver(), history.snapshot(7));
         let received = receive(&mut receiver, (meta, text.clone()));
         assert_successor_untouched(&dir.0, || {
             let error = match step {
                 "rotate" => history.rotate(&mut wal, 6).unwrap_err(),
                 "write" => job.write_temp_file().unwrap_err(),
                 "publish" => wal.publish(written).unwrap_err(),
-                "receive" => receiver.store(&chunks(meta, &text, 50)[0]).unwrap_err(),
+                "receive" => receiver.store_chunk(&chunks(meta, &text, 50)[0]).unwrap_err(),
                 "install" => wal.install(&history.opening_records(7), received).unwrap_err(),
                 _ => return drop((written, received)),
             };
-            assert!(error.what.contains("replaced"), "{step}: {error}");
+            assert!(error.problem.contains("replaced"), "{step}: {error}");
         });
     }
 }
@@ -152,12 +152,15 @@ fn inconclusive_check_aborts_a_transfer_and_delays_a_write() {
     let dir = TempDir::new();
     let (mut wal, history) = sample_log(&dir);
     let job = history.rotate(&mut wal, 5).unwrap();
-    let (mut receiver, (meta, text)) = (wal.receiver(), history.snapshot(7));
+    let (mut receiver, (meta, text)) = (wal.snapshot_receiver(), history.snapshot(7));
     let (lock, moved) = (dir.0.join("lock"), dir.0.join("moved"));
     fs::rename(&lock, &moved).unwrap();
     std::os::unix::fs::symlink(&lock, &lock).unwrap();
-    let result = receiver.store(&chunks(meta, &text, 50)[0]);
-    assert!(matches!(&result, Ok(super::Received::Broken(reason)) if reason.contains("cannot check")), "{result:?}");
+    let result = receiver.store_chunk(&chunks(meta, &text, 50)[0]);
+    assert!(
+        matches!(&result, Ok(super::ChunkOutcome::Discarded(reason)) if reason.contains("cannot check")),
+        "{result:?}"
+    );
     let writer = std::thread::spawn(|| job.write_temp_file());
     std::thread::sleep(std::time::Duration::from_millis(50));
     assert!(!dir.0.join("snapshot.2.tmp").exists());

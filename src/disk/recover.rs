@@ -14,7 +14,7 @@ use std::ops::RangeInclusive;
 
 use super::directory::snapshot_name;
 use super::log_scan::{BaseSource, scan_file};
-use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, Scanned, wal_name};
+use super::log_text::{self, Corruption, FIRST_FILE, OPENING_BATCH, ScannedFile, wal_name};
 use super::record::Owner;
 use crate::types::{Persistent, SnapshotMeta};
 
@@ -25,16 +25,16 @@ const FIRST_RECORDS_MISSING: &str = "the first records are missing";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
     /// The replayed state, and the layout of the active file.
-    pub log: Scanned,
+    pub log: ScannedFile,
     /// The number of the snapshot that precedes the log, if any.
     pub snapshot: Option<u64>,
     /// The number of the last valid log file, which new batches are appended to.
-    pub active: u64,
+    pub active_file_number: u64,
     /// A message for the operator, if a crash has left the last file incomplete. It starts with the file's name.
-    pub torn: Option<String>,
+    pub torn_write_note: Option<String>,
     /// The numbers of the log files that are incomplete or covered by the snapshot. They must be durably removed before
     /// anything is appended.
-    pub discard: Vec<u64>,
+    pub files_to_remove: Vec<u64>,
 }
 
 /// How much of a log file is usable.
@@ -48,13 +48,13 @@ enum Condition {
 }
 
 impl Condition {
-    fn of(number: u64, scanned: &Scanned) -> Condition {
+    fn of(number: u64, scanned: &ScannedFile) -> Condition {
         if number > FIRST_FILE && scanned.last_batch < OPENING_BATCH {
             Condition::Incomplete(FIRST_RECORDS_MISSING)
-        } else if scanned.unfounded {
+        } else if scanned.lacks_base {
             // The file was written for a leader's snapshot, but the crash came before that snapshot was installed.
             Condition::Incomplete("its snapshot is missing")
-        } else if scanned.torn.is_some() || scanned.owner.is_none() {
+        } else if scanned.torn_write.is_some() || scanned.owner.is_none() {
             Condition::TornWrite
         } else {
             Condition::Intact
@@ -93,7 +93,7 @@ impl Replay {
 
         // A new directory has no log file yet.
         let last = needed.last().copied().unwrap_or(FIRST_FILE);
-        let result = Recovered { snapshot: snapshot_number, discard: replaced, ..Recovered::default() };
+        let result = Recovered { snapshot: snapshot_number, files_to_remove: replaced, ..Recovered::default() };
         Ok(Replay { snapshot_meta, first, last, state: Persistent::default(), result })
     }
 
@@ -117,13 +117,13 @@ impl Replay {
 
         let condition = Condition::of(number, &scanned);
         if let Some(later_file) = self.file_written_later(number, condition) {
-            return Err(not_a_torn_write(number, scanned.torn, &later_file));
+            return Err(not_a_torn_write(number, scanned.torn_write, &later_file));
         }
         self.check_same_owner(number, scanned.owner)?;
 
         match condition {
             Condition::Intact | Condition::TornWrite => self.accept_file(number, scanned, bytes.len()),
-            Condition::Incomplete(missing) => self.discard_file(number, scanned.torn, missing),
+            Condition::Incomplete(missing) => self.discard_file(number, scanned.torn_write, missing),
         }
         Ok(())
     }
@@ -152,8 +152,8 @@ impl Replay {
         if let (Some(actual), Some(expected)) = (owner, self.result.log.owner)
             && actual != expected
         {
-            let what = format!("the file belongs to {actual}, but the previous file belongs to {expected}");
-            return Err(file_error(number, what));
+            let problem = format!("the file belongs to {actual}, but the previous file belongs to {expected}");
+            return Err(file_error(number, problem));
         }
         Ok(())
     }
@@ -165,22 +165,22 @@ impl Replay {
             Some(error) => error.to_string(),
             None => missing.to_owned(),
         };
-        self.result.torn = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
-        self.result.discard.push(number);
+        self.result.torn_write_note = Some(format!("wal.{number}: removed an incomplete file ({cause})"));
+        self.result.files_to_remove.push(number);
     }
 
     /// Makes a file the active one. It may end in a torn write.
-    fn accept_file(&mut self, number: u64, scanned: Scanned, file_len: usize) {
-        if let Some(error) = &scanned.torn {
+    fn accept_file(&mut self, number: u64, scanned: ScannedFile, file_len: usize) {
+        if let Some(error) = &scanned.torn_write {
             let batch = scanned.last_batch + 1;
             let removed_len = file_len - scanned.valid_len;
-            self.result.torn = Some(format!(
+            self.result.torn_write_note = Some(format!(
                 "wal.{number}: batch {batch} is incomplete ({error}): removed the last {removed_len} bytes"
             ));
         }
 
-        self.result.log = Scanned { torn: None, ..scanned };
-        self.result.active = number;
+        self.result.log = ScannedFile { torn_write: None, ..scanned };
+        self.result.active_file_number = number;
     }
 
     pub(super) fn finish(mut self) -> Recovered {
@@ -197,12 +197,12 @@ fn check_consecutive(numbers: &[u64], first: u64) -> Result<(), Corruption> {
         }
 
         // If the log starts at `wal.3` without a snapshot, either `wal.1` and `wal.2` were lost, or `snapshot.3` was.
-        let what = if expected == FIRST_FILE {
+        let problem = if expected == FIRST_FILE {
             format!("the file is missing, and so is snapshot.{number}, but wal.{number} exists")
         } else {
             format!("the file is missing, but wal.{number} exists")
         };
-        return Err(file_error(expected, what));
+        return Err(file_error(expected, problem));
     }
     Ok(())
 }
@@ -211,11 +211,11 @@ fn check_consecutive(numbers: &[u64], first: u64) -> Result<(), Corruption> {
 /// had been synced. `damage` is the invalid line, if there is one.
 fn not_a_torn_write(file: u64, damage: Option<Corruption>, later_file: &str) -> Corruption {
     let cause = damage.unwrap_or_else(|| file_error(file, FIRST_RECORDS_MISSING.to_owned()));
-    let what = format!("{}; this is not an interrupted write, because {later_file} exists", cause.what);
-    Corruption { what, ..cause }
+    let problem = format!("{}; this is not an interrupted write, because {later_file} exists", cause.problem);
+    Corruption { problem, ..cause }
 }
 
 /// Returns an error that concerns a whole file, not a particular line.
-fn file_error(file: u64, what: String) -> Corruption {
-    Corruption { file, line: 1, offset: 0, what, is_foreign: false }
+fn file_error(file: u64, problem: String) -> Corruption {
+    Corruption { file, line: 1, offset: 0, problem, is_from_other_version: false }
 }

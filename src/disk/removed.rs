@@ -43,7 +43,7 @@ pub(super) fn save(dir: &DataDir, recovered: &Recovered) -> Result<Option<String
     let path = unused_path(dir);
     match dir.replace(&path, bytes) {
         Ok(()) => Ok(Some(format!("{}: saved the {len} bytes that were removed from {wal_name}", path.display()))),
-        Err(error) if error.no_room => {
+        Err(error) if error.is_disk_full => {
             dir.remove(&temp_path_for(&path))?;
             Ok(Some(format!("{not_saved}, because the disk is full")))
         }
@@ -53,12 +53,12 @@ pub(super) fn save(dir: &DataDir, recovered: &Recovered) -> Result<Option<String
 
 /// Returns the number of the last log file, and the offset from which recovery removes it.
 fn start_of_damage(recovered: &Recovered) -> Option<(u64, usize)> {
-    recovered.torn.as_ref()?;
+    recovered.torn_write_note.as_ref()?;
 
-    let incomplete_file = recovered.discard.iter().find(|number| **number > recovered.active);
+    let incomplete_file = recovered.files_to_remove.iter().find(|number| **number > recovered.active_file_number);
     match incomplete_file {
         Some(number) => Some((*number, 0)),
-        None => Some((recovered.active, recovered.log.valid_len)),
+        None => Some((recovered.active_file_number, recovered.log.valid_len)),
     }
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::directory::{self, Listing, removed_name, snapshot_name};
 use super::log_line::{RecordPosition, check_line, find_later_record};
-use super::log_text::{FIRST_BATCH, FIRST_FILE, LogEnd, trim_trailing_nuls, wal_name};
+use super::log_text::{FIRST_FILE, HEADER_BATCH, LogPrefix, trim_trailing_nuls, wal_name};
 use super::record::{Owner, WalLine, parse_line};
 use super::{committed, format};
 use crate::store::{KvStore, snapshot};
@@ -25,7 +25,7 @@ pub struct Salvaged {
     pub wal: Records,
     /// The files `removed.N`.
     pub removed: Records,
-    pub committed: Option<LogEnd>,
+    pub committed: Option<LogPrefix>,
     pub damaged_files: Vec<DamagedFile>,
 }
 
@@ -182,7 +182,7 @@ impl DirectoryReader<'_> {
         self.damaged_files.push(DamagedFile { path: self.dir.join(name), problem: problem.into() });
     }
 
-    fn read_committed(&mut self) -> Result<Option<LogEnd>, ReadError> {
+    fn read_committed(&mut self) -> Result<Option<LogPrefix>, ReadError> {
         let bytes = read_optional_file(&self.dir.join(committed::FILE_NAME))?;
 
         let commit = committed::decode(&bytes, &Persistent::default()).commit;
@@ -202,7 +202,7 @@ impl DirectoryReader<'_> {
                 let mut bytes = converted.as_deref().unwrap_or(&original);
                 snapshot::read(&mut bytes).map_err(|error| error.to_string())
             }
-            Err(error) => Err(error.what),
+            Err(error) => Err(error.problem),
         };
 
         match parsed {
@@ -260,7 +260,7 @@ impl Records {
                 damage.is_after_last_entry = true;
 
                 // A damaged newline joins two lines, of which the second may be intact.
-                if let Some((offset, _)) = find_later_record(line, FIRST_BATCH) {
+                if let Some((offset, _)) = find_later_record(line, HEADER_BATCH) {
                     last_position = self.add_line(&line[offset..]);
                 }
             }

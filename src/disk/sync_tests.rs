@@ -66,7 +66,7 @@ fn unsupported_sync_of_the_directory_or_the_log_blames_the_file_system() {
     let (dir, ..) = directory_with_snapshot();
     for (path, action) in [(dir.0.clone(), "cannot sync the directory"), (dir.0.join("wal.2"), "cannot sync the log")] {
         let error = open_without_sync_of(&dir, path.clone()).unwrap_err();
-        assert!(error.path == path && error.what.starts_with(action), "{error}");
+        assert!(error.path == path && error.problem.starts_with(action), "{error}");
         assert!(error.help.starts_with("the file system does not support"), "{error}");
         assert!(error.help.ends_with("choose a local directory with --data-dir"), "{error}");
     }

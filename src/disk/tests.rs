@@ -10,7 +10,7 @@ use std::iter;
 use std::path::{Path, PathBuf};
 
 use super::log_scan::{BaseSource, scan_file};
-use super::log_text::{Corruption, FIRST_FILE, Scanned, encode_batch, encode_header, trim_trailing_nuls};
+use super::log_text::{Corruption, FIRST_FILE, ScannedFile, encode_batch, encode_header, trim_trailing_nuls};
 use super::recover::{Recovered, Replay};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
@@ -70,10 +70,10 @@ fn state_after(batches: &[Vec<Record>]) -> Persistent {
     persistent
 }
 
-pub(super) fn scan(bytes: &[u8]) -> Result<Scanned, Corruption> {
+pub(super) fn scan(bytes: &[u8]) -> Result<ScannedFile, Corruption> {
     let mut persistent = Persistent::default();
     let scanned = scan_file(FIRST_FILE, bytes, &mut persistent, BaseSource::EarlierFiles { previous_base: None })?;
-    Ok(Scanned { persistent, ..scanned })
+    Ok(ScannedFile { persistent, ..scanned })
 }
 
 /// Runs recovery on in-memory snapshots and log files, which are given with their file numbers in any order.
@@ -101,7 +101,7 @@ pub(super) fn encode_log(owner: &Owner, batches: &[Vec<Record>]) -> (Vec<u8>, Ve
 }
 
 /// Asserts that `scanned` holds exactly the complete batches within the first `len` bytes of the log.
-fn assert_prefix(scanned: &Scanned, ends: &[usize], len: usize) {
+fn assert_prefix(scanned: &ScannedFile, ends: &[usize], len: usize) {
     let complete_batches = ends.iter().filter(|end| **end <= len).count();
     assert_eq!(scanned.last_batch, complete_batches as u64, "{len} bytes");
     assert_eq!(scanned.owner, (complete_batches > 0).then_some(OWNER));
@@ -139,7 +139,7 @@ fn truncation_at_any_byte_recovers_complete_batches() {
     for len in 0..=log.len() {
         let scanned = scan(&log[..len]).unwrap_or_else(|corruption| panic!("{len} bytes: {corruption}"));
         assert_prefix(&scanned, &ends, len);
-        assert_eq!(scanned.torn.is_some(), scanned.valid_len < len);
+        assert_eq!(scanned.torn_write.is_some(), scanned.valid_len < len);
     }
 }
 
@@ -212,13 +212,13 @@ fn missing_duplicated_or_moved_line_is_rejected() {
         let mut doubled = lines.clone();
         doubled.insert(line, lines[line]);
         let corruption = scan(&doubled.concat()).unwrap_err();
-        assert!(corruption.line == line + 2 && corruption.what.contains("duplicated or moved"), "{corruption}");
+        assert!(corruption.line == line + 2 && corruption.problem.contains("duplicated or moved"), "{corruption}");
 
         if !is_last {
             let mut swapped = lines.clone();
             swapped.swap(line, line + 1);
             let corruption = scan(&swapped.concat()).unwrap_err();
-            assert!(corruption.line == line + 1 && corruption.what.contains("duplicated or moved"), "{corruption}");
+            assert!(corruption.line == line + 1 && corruption.problem.contains("duplicated or moved"), "{corruption}");
         }
     }
 }
@@ -237,7 +237,7 @@ fn conflicting_record_is_rejected_even_at_the_end() {
         log.extend(text.bytes());
         let corruption = scan(&log).unwrap_err();
         assert_eq!((corruption.line, corruption.offset), (13, offset));
-        assert!(corruption.what.contains(expected), "{corruption}");
+        assert!(corruption.problem.contains(expected), "{corruption}");
     }
 }
 
@@ -252,9 +252,9 @@ fn header_must_be_the_first_record() {
     ] {
         let text = format!("{before}{:08x} {body}\n", crate::text::checksum::crc32(0, body.as_bytes()));
         let corruption = scan(text.as_bytes()).unwrap_err();
-        // `is_foreign` is set if another version of the program wrote the line.
+        // `is_from_other_version` is set if another version of the program wrote the line.
         assert!(
-            corruption.what.contains(expected) && corruption.is_foreign == body.contains("colour"),
+            corruption.problem.contains(expected) && corruption.is_from_other_version == body.contains("colour"),
             "{corruption:?}"
         );
     }

@@ -30,7 +30,7 @@ use self::image::Image;
 use self::node::{Node, sample_entry};
 use super::files_tests::identity;
 use super::tests::{CLUSTER_SIZE, NODE, OWNER, vote};
-use super::{DiskError, LogEnd, Wal, committed, log_text, open};
+use super::{DiskError, LogPrefix, Wal, committed, log_text, open};
 use crate::types::{EntryId, Record};
 
 /// Starts a node, and performs a series of disk operations. Stops at the first error.
@@ -59,7 +59,7 @@ fn upgrade_from_format_1() {
 #[test]
 fn new_disk_after_a_lost_log() {
     let any_checksum = 0;
-    let committed = committed::encode(LogEnd { last: EntryId::new(3, 1), sum: any_checksum });
+    let committed = committed::encode(LogPrefix { last: EntryId::new(3, 1), checksum: any_checksum });
     let files = Image::Directory([("committed".to_owned(), Image::File(committed.into()))].into());
 
     // Without a log, the node must recover the same states as from an empty disk.

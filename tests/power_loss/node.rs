@@ -13,7 +13,7 @@ use super::disk::Disk;
 use super::moment::Moment;
 use crate::disk::files_tests::{History, chunks, wait_for_files};
 use crate::disk::tests::{CLUSTER_SIZE, NODE, entry, vote};
-use crate::disk::{DiskError, Received, SnapshotJob, Wal, open};
+use crate::disk::{ChunkOutcome, DiskError, SnapshotJob, Wal, open};
 use crate::store::KvStore;
 use crate::types::{Persistent, Record};
 
@@ -142,8 +142,8 @@ impl Node {
         // Receive the whole snapshot in one chunk. That alone must not change the node's state.
         let chunk_size = text.len();
         let only_chunk = &chunks(meta, &text, chunk_size)[0];
-        let received = self.run_and_record(|| wal.receiver().store(only_chunk))?;
-        let Received::Whole(snapshot) = received else { panic!("{received:?}") };
+        let received = self.run_and_record(|| wal.snapshot_receiver().store_chunk(only_chunk))?;
+        let ChunkOutcome::Whole(snapshot) = received else { panic!("{received:?}") };
 
         // Install it. This starts a new log file, as in `rotate`, and gives the node the leader's state.
         self.expected = leader_state;

@@ -18,7 +18,7 @@ use super::profile::{Fault, Profile, pick};
 use super::run::{Outcome, RunOptions, run_seeds, run_with_liveness_check};
 use super::trace::Trace;
 use super::world::World;
-use crate::disk::{LogEnd, committed};
+use crate::disk::{LogPrefix, committed};
 use crate::event::{Event, EventKind};
 use crate::text::random::Random;
 use crate::types::{DiskId, EntryId, Index, NodeId, Persistent, Term};
@@ -193,7 +193,7 @@ impl Damage {
 impl SimDisk {
     /// Loads the `committed` file at startup with the production parser, and keeps the result in `saved_commit`.
     /// Returns the id and checksum of the committed entry, if any. `mutant` is the deliberate bug of this run.
-    pub fn read_committed_file(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogEnd> {
+    pub fn read_committed_file(&mut self, log: &Persistent, mutant: Option<Mutant>) -> Option<LogPrefix> {
         // The new process knows nothing of what the old one failed to write.
         self.failed_commit_save = None;
 

@@ -133,13 +133,18 @@ impl SimDisk {
     /// Deletes the files that are incomplete or obsolete, and truncates the last log file after its valid part.
     fn repair_files(&mut self, recovered: &Recovered) -> CheckResult {
         let snapshot_number = recovered.snapshot.unwrap_or(0);
-        self.log_files.retain(|file| !recovered.discard.contains(&file.number));
+        self.log_files.retain(|file| !recovered.files_to_remove.contains(&file.number));
         self.snapshots.retain(|file| file.number >= snapshot_number);
 
-        // Recovery has chosen the file `active` for further writes, and this disk always writes to its last file.
+        // Recovery has chosen the file `active_file_number` for further writes, and this disk always writes to its last file.
         let file = match self.log_files.last_mut() {
-            Some(file) if file.number == recovered.active => file,
-            _ => return fail("recovery", format!("{}: wal.{} is not the last file", self.node, recovered.active)),
+            Some(file) if file.number == recovered.active_file_number => file,
+            _ => {
+                return fail(
+                    "recovery",
+                    format!("{}: wal.{} is not the last file", self.node, recovered.active_file_number),
+                );
+            }
         };
         if recovered.log.valid_len < file.synced_len {
             return fail("recovery", format!("{}: recovery truncated synced data", self.node));
@@ -202,7 +207,7 @@ impl SimDisk {
         }
 
         // Never damage the batch at offset 0, because it includes the file's header, which the node needs to start.
-        let batch_start = self.read_files()?.recovered.log.last_batch_at;
+        let batch_start = self.read_files()?.recovered.log.last_write_offset;
         if batch_start == 0 {
             return Ok(None);
         }

@@ -16,7 +16,7 @@ use super::io::Operation;
 use super::profile::{Micros, chance_per_mille, to_production_time};
 use super::workload::lacks_store_result;
 use super::world::{NodeTask, ReplyTo, World};
-use crate::disk::LogEnd;
+use crate::disk::LogPrefix;
 use crate::event::{Event, EventKind};
 use crate::node::raft_loop::replica::Replica;
 use crate::types::{Index, Record};
@@ -125,7 +125,7 @@ impl World {
     }
 
     /// Simulates a successful write of the `committed` file.
-    fn save_commit(&mut self, node_index: usize, log_end: LogEnd) -> CheckResult {
+    fn save_commit(&mut self, node_index: usize, log_end: LogPrefix) -> CheckResult {
         let disk = &mut self.disks[node_index];
         disk.saved_commit = Some(log_end);
         disk.damaged_committed_file = None;

@@ -17,7 +17,7 @@ use super::raft_loop::io::{Disk, Io, LogSize, Network, Output, Replies, Snapshot
 use super::replies::reply::Reply;
 use super::replies::{ReplyWriter, write_all};
 use super::shared::Shared;
-use crate::disk::{CheckError, DiskError, LogEnd, Published, ReceivedSnapshot, SnapshotFile, Wal, WrittenSnapshot};
+use crate::disk::{CheckError, DiskError, LogPrefix, Published, ReceivedSnapshot, SnapshotFile, Wal, WrittenSnapshot};
 use crate::event::Event;
 use crate::raft::ready::{HeartbeatTimer, Input};
 use crate::requests::questions::Metrics;
@@ -55,7 +55,7 @@ impl Os {
         snapshot: Option<Arc<SnapshotFile>>,
     ) -> Result<Os, String> {
         let timers = TimerThreads::start(settings.heartbeat_interval, &node.inbox, &node.pause_gate)?;
-        let jobs = snapshots::start(wal.receiver(), node.inbox.clone())?;
+        let jobs = snapshots::start(wal.snapshot_receiver(), node.inbox.clone())?;
         Ok(Os { node, timers, wal, snapshot, jobs, unflushed: Vec::new() })
     }
 
@@ -84,7 +84,7 @@ impl Io for Os {
             syncs: self.wal.syncs(),
             sent: traffic.iter().map(|totals| totals.messages).sum(),
             sent_bytes: traffic.iter().map(|totals| totals.bytes).sum(),
-            entries: self.wal.entries(),
+            entries: self.wal.entries_appended(),
             ..Metrics::default()
         }
     }
@@ -190,8 +190,8 @@ impl Disk for Os {
         Ok(())
     }
 
-    fn save_commit(&mut self, end: LogEnd) -> Result<(), DiskError> {
-        self.wal.try_save_commit(end)
+    fn save_commit(&mut self, end: LogPrefix) -> Result<(), DiskError> {
+        self.wal.save_commit(end)
     }
 
     fn check_files(&mut self) -> Result<(), CheckError> {
@@ -203,7 +203,7 @@ impl Disk for Os {
             log_bytes: self.wal.log_bytes(),
             grown_bytes: self.wal.grown_bytes(),
             active_bytes: self.wal.active_bytes(),
-            entries: self.wal.entries(),
+            entries: self.wal.entries_appended(),
         }
     }
 }
@@ -222,7 +222,7 @@ impl Snapshots for Os {
     fn publish(&mut self, snapshot: WrittenSnapshot) -> Result<Option<SnapshotMeta>, DiskError> {
         let meta = snapshot.meta();
         match self.wal.publish(snapshot)? {
-            Published::InPlace(file) => {
+            Published::Current(file) => {
                 self.replace_snapshot(file);
                 Ok(Some(meta))
             }

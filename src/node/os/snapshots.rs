@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::disk::{Received, Receiver, SnapshotFile, SnapshotJob};
+use crate::disk::{ChunkOutcome, SnapshotFile, SnapshotJob, SnapshotReceiver};
 use crate::node::inbox::{Inbox, Incoming, SnapshotResult};
 use crate::node::limits::{LARGE_STACK, MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES};
 use crate::node::queue::Queue;
@@ -32,8 +32,8 @@ impl Job {
 }
 
 /// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk (this
-/// `Receiver` is not a channel). The thread sends its results to `inbox`, the raft loop's input queue.
-pub fn start(chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
+/// `SnapshotReceiver` is not a channel). The thread sends its results to `inbox`, the raft loop's input queue.
+pub fn start(chunk_writer: SnapshotReceiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::weight));
 
     let thread_jobs = jobs.clone();
@@ -41,7 +41,7 @@ pub fn start(chunk_writer: Receiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, St
     Ok(jobs)
 }
 
-fn run_jobs(jobs: &Queue<Job>, mut chunk_writer: Receiver, inbox: &Inbox) {
+fn run_jobs(jobs: &Queue<Job>, mut chunk_writer: SnapshotReceiver, inbox: &Inbox) {
     let mut batch = Vec::new();
     loop {
         jobs.take_all(&mut batch, None);
@@ -68,15 +68,15 @@ fn run_jobs(jobs: &Queue<Job>, mut chunk_writer: Receiver, inbox: &Inbox) {
 }
 
 /// Writes a chunk to disk, and returns the item that tells the raft loop the outcome.
-fn store_chunk(chunk_writer: &mut Receiver, chunk: &StoreChunk) -> Incoming {
+fn store_chunk(chunk_writer: &mut SnapshotReceiver, chunk: &StoreChunk) -> Incoming {
     let meta = chunk.meta;
-    match chunk_writer.store(chunk) {
+    match chunk_writer.store_chunk(chunk) {
         // More chunks are needed.
-        Ok(Received::Through(stored_bytes)) => Incoming::Input(Input::ChunkStored { meta, stored_bytes }),
+        Ok(ChunkOutcome::Partial(stored_bytes)) => Incoming::Input(Input::ChunkStored { meta, stored_bytes }),
         // The transfer is aborted, for example because the chunk was out of order.
-        Ok(Received::Broken(why)) => Incoming::Input(Input::SnapshotDiscarded { meta, why }),
+        Ok(ChunkOutcome::Discarded(why)) => Incoming::Input(Input::SnapshotDiscarded { meta, why }),
         // This was the last chunk.
-        Ok(Received::Whole(snapshot)) => SnapshotResult::Received(meta, Ok(*snapshot)).into(),
+        Ok(ChunkOutcome::Whole(snapshot)) => SnapshotResult::Received(meta, Ok(*snapshot)).into(),
         Err(error) => SnapshotResult::Received(meta, Err(error)).into(),
     }
 }

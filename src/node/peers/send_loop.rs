@@ -185,7 +185,7 @@ impl SendLoop<'_> {
     /// Reads a snapshot chunk, and encodes it. If the read fails, the chunk counts as lost.
     fn encode_chunk(&mut self, file: &SnapshotFile, chunk: SendChunk) {
         let SendChunk { term, meta, offset, bytes: max_bytes, .. } = chunk;
-        let Ok(data) = file.chunk(offset, max_bytes) else {
+        let Ok(data) = file.read_chunk(offset, max_bytes) else {
             // A snapshot is UTF-8 text. The file is corrupt, or the requested offset is inside a character.
             self.inbox.push(Incoming::SnapshotUnreadable(meta));
             return;

@@ -168,12 +168,12 @@ impl<I: Io> Compaction<I> {
     /// error is fatal.
     fn on_snapshot_error(&mut self, error: DiskError, replica: &mut Replica<I>) -> Result<(), DiskError> {
         self.is_writing = false;
-        if !error.no_room {
+        if !error.is_disk_full {
             return Err(error);
         }
 
         let help = "help: free some disk space. The node keeps running, and retries later";
-        let text = format!("{}: {}; {help}", error.path.display(), error.what);
+        let text = format!("{}: {}; {help}", error.path.display(), error.problem);
         replica.report(EventKind::Error { text });
         Ok(())
     }

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::disk::{CheckError, DiskError, LogEnd};
+use crate::disk::{CheckError, DiskError, LogPrefix};
 use crate::event::Event;
 use crate::node::inbox::Incoming;
 use crate::node::replies::reply::Reply;
@@ -77,7 +77,7 @@ pub trait Disk {
     /// Extension (`raft/extensions/saved_commit.rs`): notes the last committed entry and the log's checksum up to it in
     /// a separate small file, with which a restarted node checks its log. Raft does not need this file, so it is not
     /// synced, and an error is not fatal.
-    fn save_commit(&mut self, last_committed: LogEnd) -> Result<(), DiskError>;
+    fn save_commit(&mut self, last_committed: LogPrefix) -> Result<(), DiskError>;
     /// Checks that the data directory and the log file were not deleted, replaced or overwritten.
     fn check_files(&mut self) -> Result<(), CheckError>;
     fn log_size(&self) -> LogSize;

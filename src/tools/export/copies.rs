@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::disk::salvage::{Records, Salvaged, Snapshot};
-use crate::disk::{LogEnd, Owner};
+use crate::disk::{LogPrefix, Owner};
 use crate::types::{ClusterId, Command, Entry, EntryId, Identity, Index, Record, Session};
 
 /// What is left of a node's log.
@@ -21,7 +21,7 @@ pub(super) struct Log {
     /// writes.
     pub(super) truncated: Vec<Entry>,
     /// The entries that the node knew to be committed, each with the checksum of the log up to it.
-    pub(super) commits: Vec<LogEnd>,
+    pub(super) commits: Vec<LogPrefix>,
     pub(super) is_end_damaged: bool,
 }
 
@@ -41,7 +41,7 @@ impl Log {
             match record {
                 Record::Entry(entry) => log.append(entry),
                 Record::Truncate { from } => log.truncate(from),
-                Record::Base { id, checksum } => log.add_base(LogEnd { last: id, sum: checksum }),
+                Record::Base { id, checksum } => log.add_base(LogPrefix { last: id, checksum }),
                 Record::Vote { .. } | Record::Identity(_) => {}
             }
         }
@@ -64,7 +64,7 @@ impl Log {
         self.truncated.extend(removed.map(|(_, entry)| entry));
     }
 
-    fn add_base(&mut self, base: LogEnd) {
+    fn add_base(&mut self, base: LogPrefix) {
         // A leader's snapshot replaces a log that conflicts with it.
         let own_entry = self.entries.get(&base.last.index);
         if own_entry.is_some_and(|entry| entry.id != base.last) {

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::copies::{Copies, Log, session_of};
 use super::fill::{FilledLog, fill};
-use crate::disk::LogEnd;
+use crate::disk::LogPrefix;
 use crate::disk::salvage::Snapshot;
 use crate::store::{Applied, KvStore, can_precede};
 use crate::types::checksum::chain_entry;
@@ -191,14 +191,15 @@ pub(super) fn is_session_query(entry: &Entry) -> bool {
 }
 
 /// Returns a committed entry that `log` lacks, or up to which it has another checksum. The log must have no gaps.
-fn find_mismatch(log: &FilledLog, commits: &[LogEnd]) -> Option<EntryId> {
-    let base = LogEnd { last: log.base(), sum: log.snapshot.map_or(0, |snapshot| snapshot.meta.checksum) };
-    let mut unconfirmed: Vec<&LogEnd> = commits.iter().filter(|commit| commit.last.index >= base.last.index).collect();
+fn find_mismatch(log: &FilledLog, commits: &[LogPrefix]) -> Option<EntryId> {
+    let base = LogPrefix { last: log.base(), checksum: log.snapshot.map_or(0, |snapshot| snapshot.meta.checksum) };
+    let mut unconfirmed: Vec<&LogPrefix> =
+        commits.iter().filter(|commit| commit.last.index >= base.last.index).collect();
     unconfirmed.retain(|commit| **commit != base);
 
     let mut end = base;
     for entry in log.entries.values() {
-        end = LogEnd { last: entry.id, sum: chain_entry(end.sum, entry) };
+        end = LogPrefix { last: entry.id, checksum: chain_entry(end.checksum, entry) };
         unconfirmed.retain(|commit| **commit != end);
     }
     unconfirmed.first().map(|commit| commit.last)

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::import::{FNV_OFFSET_BASIS, fnv1a};
 use super::{Export, Import, ParseError, ReadError, Warning, from_directories};
-use crate::disk::{LogEnd, committed};
+use crate::disk::{LogPrefix, committed};
 use crate::store::limits::{MAX_CACHED_RESULTS, MAX_KEYS, MAX_LIST_VALUES, MAX_SESSIONS};
 use crate::store::{KvStore, snapshot};
 use crate::test_util::TempDir;
@@ -31,15 +31,15 @@ fn entries(log: &str) -> Vec<Entry> {
     log.lines().map(|line| read_entry(&mut Tokens::new(&expand_sessions(line.trim()))).unwrap()).collect()
 }
 
-fn end_of(log: &str) -> LogEnd {
+fn end_of(log: &str) -> LogPrefix {
     let entries = entries(log);
-    LogEnd { last: entries.last().unwrap().id, sum: entries.iter().fold(0, chain_entry) }
+    LogPrefix { last: entries.last().unwrap().id, checksum: entries.iter().fold(0, chain_entry) }
 }
 
 /// Returns the record with which a log file continues after a snapshot of `log`.
 fn base_of(log: &str) -> String {
     let end = end_of(log);
-    format!("base {} sum={:08x}", end.last, end.sum)
+    format!("base {} sum={:08x}", end.last, end.checksum)
 }
 
 fn encode_lines(log: &str) -> String {
@@ -83,7 +83,7 @@ impl Rescue {
 
         let end = end_of(log);
         let mut bytes = Vec::new();
-        snapshot::write(&store, end.last, end.sum, &mut bytes).unwrap();
+        snapshot::write(&store, end.last, end.checksum, &mut bytes).unwrap();
         self.file(&format!("n{node}/snapshot.9"), bytes)
     }
 
