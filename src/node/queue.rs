@@ -16,15 +16,15 @@ pub struct Queue<T> {
     not_empty: Condvar,
     not_full: Condvar,
     max_items: usize,
-    max_weight: usize,
+    max_bytes: usize,
     /// Returns an item's weight.
-    weigh: fn(&T) -> usize,
+    memory_size_of: fn(&T) -> usize,
 }
 
 struct QueueState<T> {
     items: VecDeque<T>,
     /// The total weight of `items`.
-    weight: usize,
+    memory_bytes: usize,
     blocked_writers: usize,
     /// Whether the reader is blocked waiting for an item.
     reader_idle: bool,
@@ -32,15 +32,15 @@ struct QueueState<T> {
 
 impl<T> Queue<T> {
     /// Creates a queue with the given limits. An empty queue accepts any item, however heavy.
-    pub fn new(max_items: usize, max_weight: usize, weigh: fn(&T) -> usize) -> Queue<T> {
-        let state = QueueState { items: VecDeque::new(), weight: 0, blocked_writers: 0, reader_idle: false };
+    pub fn new(max_items: usize, max_bytes: usize, memory_size_of: fn(&T) -> usize) -> Queue<T> {
+        let state = QueueState { items: VecDeque::new(), memory_bytes: 0, blocked_writers: 0, reader_idle: false };
         Queue {
             state: Mutex::new(state),
             not_empty: Condvar::new(),
             not_full: Condvar::new(),
             max_items,
-            max_weight,
-            weigh,
+            max_bytes,
+            memory_size_of,
         }
     }
 
@@ -52,34 +52,34 @@ impl<T> Queue<T> {
 
     /// Adds an item, blocking while the queue is full.
     pub fn push(&self, item: T) {
-        let weight = (self.weigh)(&item);
+        let item_bytes = (self.memory_size_of)(&item);
         let mut state = self.lock();
-        while self.is_full(&state, weight) {
+        while self.is_full(&state, item_bytes) {
             state.blocked_writers += 1;
             state = unpoisoned(self.not_full.wait(state));
             state.blocked_writers -= 1;
         }
 
-        self.add(state, item, weight);
+        self.add(state, item, item_bytes);
     }
 
     /// Adds an item without blocking. Returns `false` if the queue is full.
     pub fn try_push(&self, item: T) -> bool {
-        let weight = (self.weigh)(&item);
+        let item_bytes = (self.memory_size_of)(&item);
         let state = self.lock();
-        if self.is_full(&state, weight) {
+        if self.is_full(&state, item_bytes) {
             return false;
         }
 
-        self.add(state, item, weight);
+        self.add(state, item, item_bytes);
         true
     }
 
     /// Adds an item even if the queue is full. Use this for items that must not be lost and are bounded elsewhere.
     pub fn force_push(&self, item: T) {
-        let weight = (self.weigh)(&item);
+        let item_bytes = (self.memory_size_of)(&item);
         let state = self.lock();
-        self.add(state, item, weight);
+        self.add(state, item, item_bytes);
     }
 
     /// Moves all items into `out` and wakes blocked writers. Blocks until there is an item, and returns `false` if
@@ -91,7 +91,7 @@ impl<T> Queue<T> {
         }
 
         out.extend(state.items.drain(..));
-        state.weight = 0;
+        state.memory_bytes = 0;
 
         if state.blocked_writers > 0 {
             self.not_full.notify_all();
@@ -130,7 +130,7 @@ impl<T> Queue<T> {
     pub fn discard(&self, predicate: impl Fn(&T) -> bool) {
         let mut state = self.lock();
         state.items.retain(|item| !predicate(item));
-        state.weight = state.items.iter().map(self.weigh).sum();
+        state.memory_bytes = state.items.iter().map(self.memory_size_of).sum();
 
         if state.blocked_writers > 0 {
             self.not_full.notify_all();
@@ -138,22 +138,22 @@ impl<T> Queue<T> {
     }
 
     /// Returns whether the queue has no space for an item of the given weight.
-    fn is_full(&self, state: &QueueState<T>, item_weight: usize) -> bool {
+    fn is_full(&self, state: &QueueState<T>, item_bytes: usize) -> bool {
         if state.items.is_empty() {
             return false;
         }
 
-        let new_weight = state.weight.saturating_add(item_weight);
-        state.items.len() >= self.max_items || new_weight > self.max_weight
+        let new_bytes = state.memory_bytes.saturating_add(item_bytes);
+        state.items.len() >= self.max_items || new_bytes > self.max_bytes
     }
 
     /// Adds an item, releases the lock, and then wakes the reader.
-    fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, weight: usize) {
+    fn add(&self, mut state: MutexGuard<QueueState<T>>, item: T, item_bytes: usize) {
         // A notification costs a system call. If the queue has items, the first of them has already woken the reader.
         let must_wake = state.reader_idle && state.items.is_empty();
 
         state.items.push_back(item);
-        state.weight = state.weight.saturating_add(weight);
+        state.memory_bytes = state.memory_bytes.saturating_add(item_bytes);
 
         drop(state);
         if must_wake {

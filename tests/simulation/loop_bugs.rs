@@ -21,7 +21,7 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
     // returns a part of the state before the iteration, which the second one needs.
     let replica = &mut process.replica;
     let old_raft_state = replica.raft.corrupt_before_iteration(bug, &raft_inputs(&replica.io));
-    let store_to_restore = if bug == Mutant::InstallNotLoaded { Some(replica.store.clone()) } else { None };
+    let store_to_restore = if bug == Mutant::InstallNotLoaded { Some(replica.state_machine.clone()) } else { None };
 
     let result = process.run_once();
 
@@ -33,11 +33,11 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
         edit_step(bug, step, &replica.raft);
     }
 
-    // Put the old state machine (`store`) back, as if the installed snapshot had not been loaded.
+    // Put the old state machine (`state_machine`) back, as if the installed snapshot had not been loaded.
     if let Some(old_store) = store_to_restore
         && operations.iter().any(installs_snapshot)
     {
-        replica.store = old_store;
+        replica.state_machine = old_store;
     }
     result
 }

@@ -211,7 +211,7 @@ impl World {
         let node = &mut self.nodes[node_index];
         let disk = &self.disks[node_index];
         let Some(process) = &node.process else { return Ok(()) };
-        let Replica { raft, store, io, .. } = &process.replica;
+        let Replica { raft, state_machine, io, .. } = &process.replica;
 
         // A node never goes back, and applies only committed entries.
         let committed_count = self.checker.committed_log.len() as u64;
@@ -224,7 +224,7 @@ impl World {
         // Compare the store with the checker's only once per loaded snapshot, when the node has fully caught up.
         if node.applied == committed_count && !node.is_store_checked {
             node.is_store_checked = true;
-            self.checker.check_store(node.id, store)?;
+            self.checker.check_store(node.id, state_machine)?;
         }
 
         // The node's *identity* is the cluster id and the disk id of each member. It must follow from the committed

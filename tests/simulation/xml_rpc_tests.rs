@@ -20,8 +20,8 @@ fn idle_cluster(seed: u64) -> (World, usize) {
 
 fn append(world: &mut World, node: usize, text: &str) {
     let request = Request::Append { session: None, text: text.into() };
-    let reply = world.discarded_reply(node);
-    world.nodes[node].push_to_inbox(Incoming::XmlRpcAppend { request, reply });
+    let reply_to = world.discarded_reply(node);
+    world.nodes[node].push_to_inbox(Incoming::XmlRpcAppend { request, reply_to });
     world.poll_node(node).unwrap();
 }
 

@@ -98,8 +98,8 @@ impl<'a> Client<'a> {
             Request::Append { .. } | Request::Write { .. } => {
                 // Do not wait for the reply. The raft loop writes it.
                 let request_number = self.pipelined_replies.next_request_number()?;
-                let reply = ReplyTo::Writer { writer: self.pipelined_replies.clone(), request_number };
-                self.conn.node.inbox.push(Incoming::Request { request, reply });
+                let reply_to = ReplyTo::Writer { writer: self.pipelined_replies.clone(), request_number };
+                self.conn.node.inbox.push(Incoming::Request { request, reply_to });
             }
             Request::Watch { past: with_history, marks: with_marks } => {
                 self.watch(with_history, with_marks)?;

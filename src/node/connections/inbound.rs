@@ -86,8 +86,8 @@ impl Connection {
             // These ask for the node's state, a new client ID, and the active injected faults.
             Request::Status | Request::Session | Request::Faults => self.call_or_answer_during_sync(&request),
             _ => {
-                let reply = ReplyTo::Thread(reply_channel.sender.clone());
-                self.node.inbox.push(Incoming::Request { request, reply });
+                let reply_to = ReplyTo::Thread(reply_channel.sender.clone());
+                self.node.inbox.push(Incoming::Request { request, reply_to });
                 reply_channel.receiver.recv().map_err(io::Error::other)
             }
         };
@@ -99,7 +99,7 @@ impl Connection {
     /// Like [`Connection::call`], for an append that has arrived over XML-RPC.
     pub fn call_xml_rpc_append(&self, request: Request) -> io::Result<Reply> {
         let (sender, receiver) = channel();
-        self.node.inbox.push(Incoming::XmlRpcAppend { request, reply: ReplyTo::Thread(sender) });
+        self.node.inbox.push(Incoming::XmlRpcAppend { request, reply_to: ReplyTo::Thread(sender) });
         let result = receiver.recv().map_err(io::Error::other);
 
         self.node.pause_gate.wait_if_paused();
@@ -115,7 +115,7 @@ impl Connection {
 
         // Use a new channel, so that a late reply is not mistaken for the reply to the next request.
         let (sender, receiver) = channel();
-        self.node.inbox.push(Incoming::Request { request: request.clone(), reply: ReplyTo::Thread(sender) });
+        self.node.inbox.push(Incoming::Request { request: request.clone(), reply_to: ReplyTo::Thread(sender) });
 
         loop {
             match receiver.recv_timeout(SYNC_PATIENCE) {

@@ -26,10 +26,10 @@ const HELP: &str = "this port serves no web page, only the XML-RPC calls is_lead
 pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
     // `talk` serves requests until the connection closes. Ignore its error: after a connection failure, the client
     // cannot get a response.
-    let _ = server::talk(&conn.stream, prefix, &LabClient { conn }, slot);
+    let _ = server::talk(&conn.stream, prefix, &XmlRpcService { conn }, slot);
 }
 
-struct LabClient<'a> {
+struct XmlRpcService<'a> {
     conn: &'a Connection,
 }
 
@@ -46,7 +46,7 @@ impl Drop for MemoryReservation<'_> {
 }
 
 // For each request, the HTTP server calls `admit`, reads the body, and passes the result of `admit` to `answer`.
-impl<'a> Service for LabClient<'a> {
+impl<'a> Service for XmlRpcService<'a> {
     type Admitted = MemoryReservation<'a>;
 
     /// Checks the request headers, and reserves memory for the body before it is read.
@@ -107,7 +107,7 @@ impl<'a> Service for LabClient<'a> {
     }
 }
 
-impl LabClient<'_> {
+impl XmlRpcService<'_> {
     /// Sends a request to the raft loop. Returns whether this node is the leader (for a status request), or whether the
     /// string was committed (for an append).
     fn call(&self, request: Request) -> bool {

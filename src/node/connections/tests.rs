@@ -49,7 +49,7 @@ fn node_with_peer() -> Arc<Shared> {
         cluster_id: Default::default(),
         clock,
         election_timeout: Default::default(),
-        inbox: Arc::new(Queue::new(100, 1_000_000, Incoming::weight)),
+        inbox: Arc::new(Queue::new(100, 1_000_000, Incoming::memory_size)),
         links: BTreeMap::from([(NodeId(2), Arc::new(link))]),
         client_slots: Slots::new(1),
         event_log: EventLog::start(false, false, None, clock).unwrap(),
@@ -127,7 +127,7 @@ fn old_connection_to_another_disk_is_replaced_instead_of_blocking_the_peer() {
     assert!(reports.is_empty(), "the hello was refused");
     let mut items = Vec::new();
     link.outbox.take_all(&mut items, Some(Instant::now()));
-    assert!(matches!(items[..], [OutboxItem::PeerSaidHello]));
+    assert!(matches!(items[..], [OutboxItem::HelloReceived]));
 }
 
 const FIRST_HELLO: &str = "hello node_2 of 2 disk=00000000000000a2";

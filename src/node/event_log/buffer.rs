@@ -16,7 +16,7 @@ const USUAL_CAPACITY: usize = 2 * HISTORY_BYTES;
 
 /// Where a reader stands after a read.
 #[derive(PartialEq)]
-pub enum Progress {
+pub enum ReaderProgress {
     CaughtUp,
     Behind,
 }
@@ -86,14 +86,14 @@ impl LineBuffer {
 
     /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns `None` if the reader has been
     /// removed.
-    pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<Progress> {
+    pub fn read(&mut self, reader: ReaderId, max_bytes: usize, out: &mut Vec<u8>) -> Option<ReaderProgress> {
         let position = *self.positions.get(&reader)?;
         let from = self.offset_of(position);
         let to = self.next_line_start(from + max_bytes);
         self.copy_range(from, to, out);
 
         self.positions.insert(reader, self.position_at(to));
-        let progress = if to == self.text.len() { Progress::CaughtUp } else { Progress::Behind };
+        let progress = if to == self.text.len() { ReaderProgress::CaughtUp } else { ReaderProgress::Behind };
         self.trim();
         Some(progress)
     }
@@ -164,7 +164,7 @@ mod tests {
 
     fn read_all(buffer: &mut LineBuffer, reader: ReaderId) -> Option<String> {
         let mut text = Vec::new();
-        while buffer.read(reader, 100_000, &mut text)? == Progress::Behind {}
+        while buffer.read(reader, 100_000, &mut text)? == ReaderProgress::Behind {}
         String::from_utf8(text).ok()
     }
 

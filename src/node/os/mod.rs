@@ -203,7 +203,7 @@ impl Disk for Os {
             log_bytes: self.wal.log_bytes(),
             grown_bytes: self.wal.grown_bytes(),
             active_bytes: self.wal.active_bytes(),
-            entries: self.wal.entries_appended(),
+            entries_appended: self.wal.entries_appended(),
         }
     }
 }

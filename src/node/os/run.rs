@@ -83,7 +83,7 @@ impl RaftLoop<Os> {
         }
 
         // The window limits how much the leader sends at once. While a fault holds messages back, it is smaller.
-        self.replica.raft.set_limits(faults::window(&node));
+        self.replica.raft.set_limits(faults::limits(&node));
         Ok(())
     }
 

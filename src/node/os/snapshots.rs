@@ -25,7 +25,7 @@ pub enum Job {
 
 impl Job {
     /// Returns the approximate memory use in bytes.
-    fn weight(&self) -> usize {
+    fn memory_size(&self) -> usize {
         let payload_bytes = if let Job::Store(chunk) = self { chunk.data.len() } else { 0 };
         size_of::<Job>() + payload_bytes
     }
@@ -34,7 +34,7 @@ impl Job {
 /// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk (this
 /// `SnapshotReceiver` is not a channel). The thread sends its results to `inbox`, the raft loop's input queue.
 pub fn start(chunk_writer: SnapshotReceiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
-    let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::weight));
+    let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::memory_size));
 
     let thread_jobs = jobs.clone();
     threads::spawn("snapshots", LARGE_STACK, move || run_jobs(&thread_jobs, chunk_writer, &inbox))?;

@@ -2,7 +2,7 @@
 //!
 //! Their handshakes are identical, so there is only one symptom. This node keeps one inbound connection per peer. When
 //! process A connects, this node closes the connection of process B. Then B reconnects and replaces A, and so on.
-//! `link` calls [`DuplicatePeers::detect`] at each such replacement.
+//! `link` calls [`DuplicateDetector::detect`] at each such replacement.
 
 use std::io::ErrorKind;
 use std::net::TcpStream;
@@ -16,12 +16,12 @@ const REPLACEMENT_THRESHOLD: u32 = 3;
 const STABLE_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
-pub struct DuplicatePeers {
+pub struct DuplicateDetector {
     /// The number of consecutive replacements of a connection that was young and still open.
     replacements: u32,
 }
 
-impl DuplicatePeers {
+impl DuplicateDetector {
     /// Records that the connection `old`, opened `age` ago, is being replaced. Returns whether the recent replacements
     /// indicate a second process.
     pub fn detect(&mut self, old: &TcpStream, age: Duration) -> bool {
@@ -77,7 +77,7 @@ mod tests {
             let client = TcpStream::connect(listener.local_addr().expect("its address")).expect("it listens");
             (client, listener.accept().expect("a connection").0)
         };
-        let mut duplicates = DuplicatePeers::default();
+        let mut duplicates = DuplicateDetector::default();
         let mut replace = |closed: bool, age| {
             let (client, server) = connect();
             let open_client = (!closed).then_some(client);

@@ -27,13 +27,13 @@ pub struct ConnectError {
     /// The reason to show in the log line that reports the peer as offline.
     pub reason: Reason,
     /// `None` if nothing has answered, as when the peer is stopped or paused.
-    pub wrong_answer: Option<WrongAnswer>,
+    pub unexpected_answer: Option<UnexpectedAnswer>,
 }
 
 /// An answer to this node's hello that is not the hello of the expected peer.
 #[derive(Debug)]
-pub struct WrongAnswer {
-    pub kind: AnswerKind,
+pub struct UnexpectedAnswer {
+    pub kind: UnexpectedAnswerKind,
     /// The description, with advice. It is logged as an ERROR line.
     pub text: String,
 }
@@ -41,7 +41,7 @@ pub struct WrongAnswer {
 /// The sender logs each kind of wrong answer once between two successful handshakes. It cannot compare the texts, which
 /// may contain a changing port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AnswerKind {
+pub enum UnexpectedAnswerKind {
     /// An `error` line from the peer.
     Rejection(ErrorCode),
     InvalidHello,
@@ -55,7 +55,7 @@ pub enum AnswerKind {
 
 impl ConnectError {
     pub fn unanswered(reason: impl Into<Reason>) -> ConnectError {
-        ConnectError { reason: reason.into(), wrong_answer: None }
+        ConnectError { reason: reason.into(), unexpected_answer: None }
     }
 
     /// Creates the error for a failure to connect to `address`, or to send the hello.
@@ -70,17 +70,17 @@ impl ConnectError {
     }
 
     /// Creates the error for a wrong answer. The ERROR line has `reason`, followed by `advice`.
-    fn answered(kind: AnswerKind, reason: String, advice: &str) -> ConnectError {
+    fn answered(kind: UnexpectedAnswerKind, reason: String, advice: &str) -> ConnectError {
         let text = format!("{reason}{advice}");
-        let answer = WrongAnswer { kind, text };
-        ConnectError { reason: reason.into(), wrong_answer: Some(answer) }
+        let answer = UnexpectedAnswer { kind, text };
+        ConnectError { reason: reason.into(), unexpected_answer: Some(answer) }
     }
 
     /// Returns the error code if the peer has answered with an `error` line.
     pub fn rejection_code(&self) -> Option<ErrorCode> {
-        let answer = self.wrong_answer.as_ref()?;
+        let answer = self.unexpected_answer.as_ref()?;
         match answer.kind {
-            AnswerKind::Rejection(code) => Some(code),
+            UnexpectedAnswerKind::Rejection(code) => Some(code),
             _ => None,
         }
     }
@@ -93,14 +93,14 @@ pub fn connect(address: SocketAddr, peer: NodeId, own_hello: &Hello) -> Result<O
     let hello = parse_answer(&answer, address)?;
 
     if hello.node != peer || hello.size != own_hello.size {
-        let kind = AnswerKind::OtherNode { node: hello.node, size: hello.size };
+        let kind = UnexpectedAnswerKind::OtherNode { node: hello.node, size: hello.size };
         let reason = format!("{address}: answered as {} of {}", hello.node, hello.size);
         let advice = "; help: start all nodes with the same --peers, and each with the --id of its address";
         return Err(ConnectError::answered(kind, reason, advice));
     }
     if let Some(mismatch) = hello.cluster_mismatch(own_hello) {
         let reason = format!("{address}: {mismatch}");
-        return Err(ConnectError::answered(AnswerKind::OtherCluster, reason, ""));
+        return Err(ConnectError::answered(UnexpectedAnswerKind::OtherCluster, reason, ""));
     }
 
     // The timeout was only for the handshake. From now on, the peer is normally silent on this connection.
@@ -135,7 +135,7 @@ fn read_answer(stream: &TcpStream, address: SocketAddr) -> Result<String, Connec
             }
 
             let advice = format!(", only the start of a line: {UNFINISHED_LINE_CAUSES}");
-            Err(ConnectError::answered(AnswerKind::UnfinishedLine, reason, &advice))
+            Err(ConnectError::answered(UnexpectedAnswerKind::UnfinishedLine, reason, &advice))
         }
 
         // The connection has ended. `Truncated` means that it ended within a line, as when the peer is killed.
@@ -147,7 +147,7 @@ fn read_answer(stream: &TcpStream, address: SocketAddr) -> Result<String, Connec
         Err(error) => {
             let reason = format!("{address}: answered with an invalid line");
             let advice = invalid_hello_advice(&error);
-            Err(ConnectError::answered(AnswerKind::InvalidHello, reason, &advice))
+            Err(ConnectError::answered(UnexpectedAnswerKind::InvalidHello, reason, &advice))
         }
     }
 }
@@ -161,11 +161,11 @@ fn parse_answer(line: &str, address: SocketAddr) -> Result<Hello, ConnectError> 
     let reason = format!("{address}: answered {}", describe_answer(line));
     if let Some(code) = error_code(line) {
         // Add no advice, because the peer's error message in `reason` has its own.
-        return Err(ConnectError::answered(AnswerKind::Rejection(code), reason, ""));
+        return Err(ConnectError::answered(UnexpectedAnswerKind::Rejection(code), reason, ""));
     }
 
     let advice = invalid_hello_advice(&decode_error);
-    Err(ConnectError::answered(AnswerKind::InvalidHello, reason, &advice))
+    Err(ConnectError::answered(UnexpectedAnswerKind::InvalidHello, reason, &advice))
 }
 
 fn invalid_hello_advice(error: &dyn std::error::Error) -> String {

@@ -11,13 +11,13 @@ use crate::wire::fault::HoldAction;
 pub enum OutboxItem {
     Send(Outgoing),
     /// The rest of a message that the raft loop has partly written itself.
-    Rest(Vec<u8>),
+    UnwrittenBytes(Vec<u8>),
     /// This node's *hello*, its handshake line, has changed and must be sent again.
     HelloChanged,
     /// This connection has been closed, normally by the peer.
     Closed(Arc<TcpStream>),
     /// The peer has just connected to this node, so it is up, and may have restarted.
-    PeerSaidHello,
+    HelloReceived,
     /// The link's injected faults have changed.
     FaultsChanged,
     /// A client's command for the messages that a `hold` fault keeps back, such as to deliver or drop them. It affects
@@ -42,10 +42,10 @@ pub enum Payload {
 
 impl OutboxItem {
     /// Returns the approximate memory usage in bytes.
-    pub fn weight(&self) -> usize {
+    pub fn memory_size(&self) -> usize {
         match self {
-            OutboxItem::Send(outgoing) => outgoing.weight(),
-            OutboxItem::Rest(bytes) => size_of::<Self>() + bytes.len(),
+            OutboxItem::Send(outgoing) => outgoing.memory_size(),
+            OutboxItem::UnwrittenBytes(bytes) => size_of::<Self>() + bytes.len(),
             _ => size_of::<Self>(),
         }
     }
@@ -53,7 +53,7 @@ impl OutboxItem {
 
 impl Outgoing {
     /// Returns the approximate memory usage in bytes. A chunk counts as if it were already read.
-    pub fn weight(&self) -> usize {
+    pub fn memory_size(&self) -> usize {
         let payload_bytes = match &self.payload {
             Payload::Message { message, .. } => message.memory_size(),
             Payload::Chunk { chunk, .. } => chunk.bytes,

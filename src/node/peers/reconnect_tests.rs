@@ -190,7 +190,7 @@ fn stalled_write_ends_when_the_peer_connects_again_or_closes() {
         let peer = MockPeer::start(NO_REPLY_TIMEOUT);
         let mut connection = peer.answer(peer.accept());
         // This is more than the socket's buffers hold.
-        peer.link.outbox.force_push(OutboxItem::Rest(vec![0; 32 << 20]));
+        peer.link.outbox.force_push(OutboxItem::UnwrittenBytes(vec![0; 32 << 20]));
         connection.stream().peek(&mut [0]).unwrap();
 
         let reason = if has_restarted {

@@ -97,7 +97,7 @@ impl SendLoop<'_> {
     fn handle_item(&mut self, item: OutboxItem, faults: LinkFaults) -> Result<(), Reason> {
         match item {
             OutboxItem::Send(message) => self.send(message, faults),
-            OutboxItem::Rest(bytes) => {
+            OutboxItem::UnwrittenBytes(bytes) => {
                 // Write the batch first, to keep the order.
                 self.flush()?;
                 self.write(&bytes)?;
@@ -111,7 +111,7 @@ impl SendLoop<'_> {
 
             // `run` has returned if this connection is closed, so this is late news about an earlier one.
             OutboxItem::Closed(_) => {}
-            OutboxItem::PeerSaidHello => {
+            OutboxItem::HelloReceived => {
                 if self.may_have_restarted(faults) {
                     return Err(Reason::ConnectedAgain);
                 }
@@ -139,8 +139,8 @@ impl SendLoop<'_> {
 // The injected faults. If there has been none, `send` only calls `add_to_batch`.
 impl SendLoop<'_> {
     fn send(&mut self, message: Outgoing, faults: LinkFaults) {
-        // `loss` is a percentage.
-        let is_dropped = faults.outbound_cut || self.random.below(100) < u64::from(faults.loss);
+        // `loss_percent` is a percentage.
+        let is_dropped = faults.outbound_cut || self.random.below(100) < u64::from(faults.loss_percent);
         if is_dropped {
             // As in a real network, a lost request looks like a request that the peer has not answered.
             if message.is_request() {

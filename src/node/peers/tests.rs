@@ -64,7 +64,7 @@ impl MockPeer {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         listener.set_nonblocking(true).unwrap();
         let link = Arc::new(Link::new(NodeId(2), &listener.local_addr().unwrap().to_string(), hello(1)));
-        let inbox = Arc::new(Queue::new(usize::MAX, usize::MAX, Incoming::weight));
+        let inbox = Arc::new(Queue::new(usize::MAX, usize::MAX, Incoming::memory_size));
         MockPeer { listener, link, inbox }
     }
 
@@ -98,7 +98,7 @@ impl MockPeer {
 
     /// Tells the sender that the peer has opened a connection to node_1.
     pub fn connect_back(&self) {
-        self.link.outbox.force_push(OutboxItem::PeerSaidHello);
+        self.link.outbox.force_push(OutboxItem::HelloReceived);
     }
 
     pub fn wait_until_idle(&self) {
@@ -271,7 +271,7 @@ fn reconnects_if_the_peer_has_reconnected() {
 #[test]
 fn reconnect_delay_grows_to_its_maximum_and_no_further() {
     let (peer, (_, max_delay)) = (MockPeer::start(NO_REPLY_TIMEOUT), BACK_OFF_RANGE);
-    // Fail many handshakes. Each `PeerSaidHello` skips the delay that follows.
+    // Fail many handshakes. Each `HelloReceived` skips the delay that follows.
     for _ in 0..20 {
         let _closed_on_drop = peer.accept();
         peer.connect_back();

@@ -102,7 +102,7 @@ impl<I: Io> Compaction<I> {
     pub fn compact_if_due(&mut self, replica: &mut Replica<I>) -> Result<(), DiskError> {
         // After a restart, applying the log takes many steps. Wait until that is done, because rotating copies all
         // unapplied entries to the new file.
-        let is_applying = replica.store.last_applied() < replica.raft.commit_index();
+        let is_applying = replica.state_machine.last_applied() < replica.raft.commit_index();
         if self.is_writing || is_applying {
             return Ok(());
         }
@@ -123,7 +123,7 @@ impl<I: Io> Compaction<I> {
         // is always replaced: the cluster may be unable to commit until a follower has received an intact one.
         let snapshot_bytes = self.current.map_or(0, |meta| meta.bytes);
         let stored_bytes = snapshot_bytes + size.log_bytes;
-        let needs_snapshot = is_corrupt || frees_enough(stored_bytes, replica.store.strings().bytes());
+        let needs_snapshot = is_corrupt || frees_enough(stored_bytes, replica.state_machine.strings().bytes());
         let is_newest_file_large = size.active_bytes > self.min_log_bytes;
         if !needs_snapshot && !is_newest_file_large {
             return Ok(());
@@ -144,7 +144,7 @@ impl<I: Io> Compaction<I> {
     /// Rotates the log, and has the snapshot thread write a copy of the state machine.
     fn start_snapshot(&mut self, replica: &mut Replica<I>) -> Result<(), DiskError> {
         // The copy is cheap, because it shares its strings with the original.
-        let store = replica.store.clone();
+        let store = replica.state_machine.clone();
         // The new log file starts with the term, the vote, and the entries that the snapshot will not cover.
         let first_records = replica.raft.opening_records(store.last_applied());
         replica.block_on_disk(replica.status(), |io| io.start_snapshot(&first_records, store))?;
@@ -222,8 +222,8 @@ impl<I: Io> Compaction<I> {
     /// of different ages.
     fn on_received(&mut self, meta: SnapshotMeta, snapshot: I::Received, replica: &Replica<I>) -> Input {
         let state = I::state_of(&snapshot);
-        let unapplied_entries = replica.raft.committed_after(replica.store.last_applied());
-        let covers_committed = state.covers_committed(&replica.store, unapplied_entries);
+        let unapplied_entries = replica.raft.committed_after(replica.state_machine.last_applied());
+        let covers_committed = state.covers_committed(&replica.state_machine, unapplied_entries);
         // The cluster id, and the ids of the nodes' data directories.
         let identity = state.identity().clone();
 
@@ -250,7 +250,7 @@ impl<I: Io> Compaction<I> {
             _ => panic!("the snapshot through {} is installed, but was never written", meta.last),
         };
 
-        let old_store = std::mem::replace(&mut replica.store, new_store);
+        let old_store = std::mem::replace(&mut replica.state_machine, new_store);
         replica.io.free(old_store);
     }
 
@@ -264,6 +264,6 @@ impl<I: Io> Compaction<I> {
 
 /// Starts a new log file. Its first records are the term, the vote, and the entries that are not applied.
 fn rotate_log(replica: &mut Replica<impl Io>) -> Result<(), DiskError> {
-    let first_records = replica.raft.opening_records(replica.store.last_applied());
+    let first_records = replica.raft.opening_records(replica.state_machine.last_applied());
     replica.block_on_disk(replica.status(), |io| io.rotate(&first_records))
 }

@@ -93,7 +93,7 @@ pub struct LogSize {
     /// next new file: then it also includes the older log files, whose snapshot is still missing.
     pub grown_bytes: u64,
     /// The number of entries appended since startup.
-    pub entries: u64,
+    pub entries_appended: u64,
 }
 
 /// The snapshot files (§7). A `KvStore` is the state machine.

@@ -61,7 +61,7 @@ impl<I: Io> RaftLoop<I> {
     /// Returns `None` unless this node is a leader that expects replies.
     fn majority_silent_since(&self, now: Duration) -> Option<Duration> {
         let last_contact = self.replica.last_majority_contact()?;
-        let heartbeats_since = self.heartbeat_streak.started_at(now)?;
+        let heartbeats_since = self.uninterrupted_heartbeats.started_at(now)?;
         Some(last_contact.max(heartbeats_since))
     }
 

@@ -11,7 +11,7 @@ use std::sync::mpsc::{self, Receiver, Sender, SyncSender};
 use std::thread;
 use std::time::Instant;
 
-use crate::node::limits::{MAX_UNKEPT_BLOCKS, OUTPUT_FILE_TIMEOUT, SMALL_STACK};
+use crate::node::limits::{OUTPUT_FILE_QUEUE_BLOCKS, OUTPUT_FILE_TIMEOUT, SMALL_STACK};
 use crate::node::threads::spawn;
 use crate::runs::{PartWriter, Run, RunsDir};
 use crate::settings::node::Settings;
@@ -19,7 +19,7 @@ use crate::stdio;
 use crate::text::escape_controls;
 
 /// Passes *blocks* of whole lines to the thread `output-file`.
-pub struct Keeper {
+pub struct OutputFile {
     blocks: SyncSender<Vec<u8>>,
     /// Gets one item for each block that has been written.
     confirmations: Receiver<()>,
@@ -38,12 +38,12 @@ struct FileThread {
     has_dropped_block: Arc<AtomicBool>,
 }
 
-impl Keeper {
+impl OutputFile {
     /// Returns `None` if the settings do not ask to keep the output.
-    pub fn start(settings: &Settings) -> Result<Option<Keeper>, String> {
+    pub fn start(settings: &Settings) -> Result<Option<OutputFile>, String> {
         let Some(runs_dir) = &settings.runs_dir else { return Ok(None) };
 
-        let (block_sender, block_receiver) = mpsc::sync_channel(MAX_UNKEPT_BLOCKS);
+        let (block_sender, block_receiver) = mpsc::sync_channel(OUTPUT_FILE_QUEUE_BLOCKS);
         let (confirmation_sender, confirmation_receiver) = mpsc::channel();
         let has_dropped_block = Arc::new(AtomicBool::new(false));
 
@@ -56,7 +56,7 @@ impl Keeper {
         };
         spawn("output-file", SMALL_STACK, move || file_thread.run())?;
 
-        Ok(Some(Keeper {
+        Ok(Some(OutputFile {
             blocks: block_sender,
             confirmations: confirmation_receiver,
             unconfirmed_count: 0,
@@ -138,7 +138,7 @@ impl FileThread {
         Ok(())
     }
 
-    /// Prints the warning. Dropping `self` closes the channels, so the [`Keeper`] no longer queues or waits.
+    /// Prints the warning. Dropping `self` closes the channels, so the [`OutputFile`] no longer queues or waits.
     fn give_up(self, error: &io::Error) {
         let warning = format!(
             "warning: cannot keep the log output in {}: {error}; help: fix that, and start the cluster again",

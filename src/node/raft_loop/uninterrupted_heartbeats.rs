@@ -5,16 +5,16 @@
 
 use std::time::Duration;
 
-pub struct HeartbeatStreak {
+pub struct UninterruptedHeartbeats {
     /// A longer time without a heartbeat ends the streak.
     max_gap: Duration,
     first_at: Duration,
     last_at: Duration,
 }
 
-impl HeartbeatStreak {
-    pub fn new(heartbeat_interval: Duration) -> HeartbeatStreak {
-        HeartbeatStreak { max_gap: 2 * heartbeat_interval, first_at: Duration::ZERO, last_at: Duration::ZERO }
+impl UninterruptedHeartbeats {
+    pub fn new(heartbeat_interval: Duration) -> UninterruptedHeartbeats {
+        UninterruptedHeartbeats { max_gap: 2 * heartbeat_interval, first_at: Duration::ZERO, last_at: Duration::ZERO }
     }
 
     pub fn record_heartbeat(&mut self, now: Duration) {
