@@ -128,10 +128,10 @@ fn client_json(request: &ClientRequest) -> Json {
         RequestState::Waiting => ("waiting", "waiting…".to_string()),
         RequestState::NodeCrashed => ("failed", "no answer".to_string()),
         RequestState::NodeSteppedDown(answer) => {
-            ("failed", format!("error when {} stepped down: {}", request.to, answer.words))
+            ("failed", format!("error when {} stepped down: {}", request.to, answer.text))
         }
-        RequestState::Answered(answer) if answer.not_leader.is_some() => ("failed", format!("error: {}", answer.words)),
-        RequestState::Answered(answer) => ("answered", format!("answer: {}", answer.words)),
+        RequestState::Answered(answer) if answer.not_leader.is_some() => ("failed", format!("error: {}", answer.text)),
+        RequestState::Answered(answer) => ("answered", format!("answer: {}", answer.text)),
     };
     Json::object(members! { to: request.to, request: request.text.as_str(), state: state, answer: answer })
 }

@@ -84,7 +84,7 @@ fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
 fn built_in_stories_have_expected_verdict() {
     for NamedStory { name, text } in PAGE_STORIES {
         let run = play::story(text);
-        assert_eq!(run.wrong, None, "{name}");
+        assert_eq!(run.error, None, "{name}");
         let title_line = text.lines().next().unwrap_or_default();
         let has_title = title_line.starts_with("# ") && title_line.contains(": ");
         assert!(["start", "three-nodes"].contains(name) || has_title, "{name} must begin with `# Title: description`");
@@ -109,8 +109,8 @@ fn all_claims_in_built_in_stories_hold() {
             if lab_line.contains('=') { lab_line.to_string() } else { format!("{lab_line} pre-vote=off") };
         for text in [text.to_string(), text.replacen(lab_line, &without_pre_vote, 1)] {
             let run = play::story(&text);
-            assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()), "{name}");
-            claim_count += run.lines.iter().filter(|line| matches!(line.said, LineContent::Claim { .. })).count();
+            assert_eq!((&run.error, run.failed_claims()), (&None, Vec::new()), "{name}");
+            claim_count += run.lines.iter().filter(|line| matches!(line.content, LineContent::Claim { .. })).count();
         }
     }
     assert!(claim_count > 200, "{claim_count}");
@@ -126,7 +126,7 @@ fn claims_hold_in_alternative_ending_of_figure_8() {
         "{before_question}\n{}",
         alternative_ending("figure8").expect("the story has no alternative ending")
     ));
-    assert_eq!((&run.wrong, run.failed_claims()), (&None, Vec::new()));
+    assert_eq!((&run.error, run.failed_claims()), (&None, Vec::new()));
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn linked_stories_run() {
     assert!(passages.len() >= 10, "only {} links found", passages.len());
 
     for Passage { fragment, story, .. } in passages {
-        assert_eq!(play::story(&story).wrong, None, "#{fragment} is not a story");
+        assert_eq!(play::story(&story).error, None, "#{fragment} is not a story");
     }
 }
 

@@ -56,7 +56,7 @@ pub fn lesson(level_name: &str) -> Option<&'static str> {
 #[derive(Debug)]
 pub struct Level {
     pub name: &'static str,
-    /// The level's commands, including its goals. A [`Line`] has the text (`words`) and its parsed form (`says`).
+    /// The level's commands, including its goals. A [`Line`] has the text (`text`) and its parsed form (`instruction`).
     commands: Vec<Line>,
 }
 
@@ -73,7 +73,7 @@ impl Level {
 
     /// Returns the minimum number of moves, which the goal in the level's last line states.
     pub fn min_moves(&self) -> Option<u64> {
-        match self.commands.last()?.says {
+        match self.commands.last()?.instruction {
             Instruction::Goal(min_moves, _) => min_moves,
             _ => None,
         }
@@ -96,10 +96,10 @@ pub fn find_level(story: &str) -> Result<Level, String> {
     Err(explain_difference(&closest, &story_commands))
 }
 
-/// Parses a story, and returns all lines except comments (`Words`) and multiple-choice questions.
+/// Parses a story, and returns all lines except comments (`Comment`) and multiple-choice questions.
 fn parse_commands(story: &str) -> Vec<Line> {
-    let mut lines = Story::read(story).lines;
-    lines.retain(|line| !matches!(line.says, Instruction::Words(_) | Instruction::Question(..)));
+    let mut lines = Story::parse(story).lines;
+    lines.retain(|line| !matches!(line.instruction, Instruction::Comment(_) | Instruction::Question(..)));
     lines
 }
 
@@ -142,11 +142,11 @@ fn explain_difference(level: &Level, story_commands: &[Line]) -> String {
     // If the story ends before the difference, quote its last command.
     let last_index = story_commands.len() - 1;
     let found = &story_commands[common_len.min(last_index)];
-    format!("not the level {name}: it has {} instead of {}", shorten(&found.words), shorten(&expected.words))
+    format!("not the level {name}: it has {} instead of {}", shorten(&found.text), shorten(&expected.text))
 }
 
 fn count_goals(commands: &[Line]) -> usize {
-    commands.iter().filter(|line| matches!(line.says, Instruction::Goal(..))).count()
+    commands.iter().filter(|line| matches!(line.instruction, Instruction::Goal(..))).count()
 }
 
 /// Returns the number of leading commands that `left` and `right` have in common.
@@ -156,11 +156,11 @@ fn common_prefix_len(left: &[Line], right: &[Line]) -> usize {
 
 /// Two goals count as the same even if they state a different minimum number of moves.
 fn is_same_command(left: &Line, right: &Line) -> bool {
-    match (&left.says, &right.says) {
+    match (&left.instruction, &right.instruction) {
         (Instruction::Goal(_, left_condition), Instruction::Goal(_, right_condition)) => {
             left_condition == right_condition
         }
-        _ => left.says == right.says,
+        _ => left.instruction == right.instruction,
     }
 }
 

@@ -36,8 +36,8 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     // Play the story, to get the state at which the search starts.
     let mut cluster = VirtualCluster::default();
     let mut history = History::default();
-    for line in Story::read(story).lines {
-        cluster.execute_instruction(&line.says)?;
+    for line in Story::parse(story).lines {
+        cluster.execute_instruction(&line.instruction)?;
         // Record the leaders and committed entries. Violations count only once the search has started.
         history.observe(&ClusterState::from_cluster(&cluster));
     }

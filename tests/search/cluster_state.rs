@@ -101,7 +101,7 @@ impl ClusterState {
         ClusterState {
             nodes: cluster.nodes.iter().map(|(id, node)| (*id, copy_node(node).into())).collect(),
             in_flight: envelopes.map(Arc::new).collect(),
-            window: cluster.window,
+            window: cluster.limits,
             bug: cluster.bug,
             events: Vec::new(),
         }

@@ -14,9 +14,9 @@
 use super::hashing::Permutation;
 use crate::event::Event;
 use crate::play::claims::{Claim, Finding};
-use crate::play::entries::Entries;
+use crate::play::entries::EntryTracker;
 use crate::play::judge;
-use crate::play::members::{Members, ReadClaim};
+use crate::play::members::{Members, ParseClaim};
 use crate::types::NodeId;
 use crate::verify::property::Property;
 
@@ -50,7 +50,7 @@ impl SearchGoal {
         for goal in story.lines().filter(|line| line.starts_with("goal ")) {
             let (_, claim) = goal.split_once("see ").ok_or("a goal must contain `see`")?;
             if let Some(property_name) = claim.strip_prefix("judge: ") {
-                let property = judge::property(property_name)?;
+                let property = judge::parse_property(property_name)?;
                 return Ok(SearchGoal::Violation(property));
             }
             steps.push(parse_step(claim, members)?);
@@ -76,7 +76,7 @@ fn parse_step(text: &str, members: Members) -> Result<Step, String> {
     // A story can also forbid a line with `never`, and restrict the quoted strings in a claim. A goal does neither.
     let is_never = false;
     let allowed_strings = None;
-    claim_texts.iter().map(|claim_text| Claim::read(is_never, claim_text, members, allowed_strings)).collect()
+    claim_texts.iter().map(|claim_text| Claim::parse(is_never, claim_text, members, allowed_strings)).collect()
 }
 
 /// How far a sequence of moves has advanced through the steps of [`SearchGoal::LogLines`].
@@ -131,6 +131,6 @@ fn matches_line(claim: &Claim, event: &Event, text: &str) -> bool {
     let line_index = 0;
     let output = std::iter::once((line_index, Some(event), text));
     // The search does not track which Raft entries contain the strings that a claim may quote.
-    let entries = Entries::default();
+    let entries = EntryTracker::default();
     matches!(claim.check(output, &entries), Finding::Holds(_))
 }

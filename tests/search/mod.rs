@@ -131,7 +131,7 @@ fn check_level(name: &str, text: &str, min_moves: usize) {
 
     // Play the level with the solution, as a player would.
     let played = super::story(&format!("{text}{solution}"));
-    let moves_to_goal = played.score.unwrap().reached;
+    let moves_to_goal = played.score.unwrap().moves_to_reach;
     assert_eq!(moves_to_goal, Some(min_moves as u64), "playing this solution does not solve {name}:\n{solution}");
 
     println!("{name}: {min_moves} moves, after {} states\n{solution}\n", shorter_search.states);
@@ -151,8 +151,8 @@ fn find_solution(level: &str, moves: usize) -> Option<Vec<String>> {
 /// Plays the story, and returns the nodes that are running at its end. The test in `state_hash.rs` inspects them.
 pub fn nodes_after_story(story: &str) -> Vec<Raft> {
     let mut cluster = VirtualCluster::default();
-    for line in super::Story::read(story).lines {
-        cluster.execute_instruction(&line.says).unwrap();
+    for line in super::Story::parse(story).lines {
+        cluster.execute_instruction(&line.instruction).unwrap();
     }
     cluster.nodes.into_values().filter_map(|node| node.raft).collect()
 }
@@ -202,7 +202,7 @@ fn cluster_for_seed(seed: u64) -> VirtualCluster {
         0 => "lab 3 pre-vote=off".to_string(),
         bug => format!("lab 3 pre-vote=off bug={bug}"),
     };
-    let instruction = Instruction::read(&command, Members::default(), &[]).unwrap();
+    let instruction = Instruction::parse(&command, Members::default(), &[]).unwrap();
 
     let mut cluster = VirtualCluster::default();
     cluster.execute_instruction(&instruction).unwrap();

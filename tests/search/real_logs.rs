@@ -105,18 +105,18 @@ fn random_story(seed: u64) -> (String, BTreeSet<Property>) {
     for _ in 0..10 + random.below(40) {
         commands += &random_commands(&mut random);
     }
-    let parsed = Story::read(&commands);
-    assert_eq!(parsed.wrong, None);
+    let parsed = Story::parse(&commands);
+    assert_eq!(parsed.error, None);
 
     let mut cluster = Inspector::default();
     let mut real_logs = RealLogs::default();
     let mut text = String::new();
     for line in parsed.lines {
-        if cluster.execute(&line.says).is_err() {
+        if cluster.execute(&line.instruction).is_err() {
             continue;
         }
 
-        text += &format!("{}\n", line.words);
+        text += &format!("{}\n", line.text);
         for raft in cluster.nodes().filter_map(|(raft, _)| raft) {
             real_logs.observe(raft);
         }
@@ -130,10 +130,10 @@ fn verdicts_agree_with_the_real_logs() {
     for seed in 0..case_count(200) {
         let (text, violated) = random_story(seed);
         let played = story(&text);
-        assert_eq!(played.wrong, None, "seed {seed}");
+        assert_eq!(played.error, None, "seed {seed}");
 
         for property in PROPERTIES {
-            let events = played.lines.iter().filter_map(|line| match &line.said {
+            let events = played.lines.iter().filter_map(|line| match &line.content {
                 LineContent::Node(event) => Some(event),
                 _ => None,
             });

@@ -43,7 +43,7 @@ pub fn moves_to_commands(
         };
 
         for line in commands {
-            let instruction = Instruction::read(&line, members, &[])?;
+            let instruction = Instruction::parse(&line, members, &[])?;
             simulator.execute_instruction(&instruction)?;
             lines.push(line);
         }
@@ -142,8 +142,8 @@ mod tests {
     #[test]
     fn message_that_is_delivered_twice_is_duplicated_first() {
         let mut cluster = VirtualCluster::default();
-        for line in Story::read("lab 3 pre-vote=off").lines {
-            cluster.execute_instruction(&line.says).unwrap();
+        for line in Story::parse("lab 3 pre-vote=off").lines {
+            cluster.execute_instruction(&line.instruction).unwrap();
         }
         let state = SearchState::new(ClusterState::from_cluster(&cluster), History::default());
         let disks: Vec<u64> = cluster.nodes.values().map(|node| node.config.disk.0).collect();

@@ -63,7 +63,7 @@ impl Interpreter {
                     lines.push(format!("{indent}{}", strip_time_and_padding(&line)));
                 }
                 TraceItem::Client { request, answer: Some(answer), .. } => {
-                    lines.push(format!("{indent}{request}: {}", answer.words));
+                    lines.push(format!("{indent}{request}: {}", answer.text));
                 }
                 // A request without a reply is not shown. A `Move` only counts towards the score in `client play`.
                 _ => {}

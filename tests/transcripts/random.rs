@@ -47,7 +47,7 @@ fn random_stories_do_not_panic_or_violate_safety() {
         let lines = random_story(&mut Random::from_seed(seed));
         let text = lines.join("\n");
         let played = play::story(&text);
-        let story_error = played.wrong;
+        let story_error = played.error;
 
         // `play::story` stops at the first invalid line. Run the lines again and skip the invalid ones, so that the
         // later commands are tested too.
@@ -131,7 +131,7 @@ fn execute_and_count_errors(cluster: &mut VirtualCluster, lines: &[String]) -> u
     // The quoted strings of the commands so far. The parser lets an assertion such as `see "x"` name only these.
     let mut strings = Vec::new();
     for line in lines {
-        let Ok(instruction) = Instruction::read(line, cluster.members(), &strings) else {
+        let Ok(instruction) = Instruction::parse(line, cluster.members(), &strings) else {
             error_count += 1;
             continue;
         };

@@ -63,7 +63,7 @@ impl<'a> Trial<'a> {
         // The parser needs the current cluster size. It is 0 until the first command has started the three nodes.
         let members = Members(if self.story.is_empty() { 0 } else { 3 });
         let known_strings = [];
-        let instruction = match Instruction::read(line, members, &known_strings) {
+        let instruction = match Instruction::parse(line, members, &known_strings) {
             Ok(instruction) => instruction,
             Err(reason) => return result::inconclusive(reason, ""),
         };

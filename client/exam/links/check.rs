@@ -39,16 +39,16 @@ fn check_submission(Submission { name, fragment }: Submission) -> ResultRow {
     };
 
     let replay = play::story(&story);
-    let score = replay.score.map(|score| Score { fewest: level.min_moves(), ..score });
-    let result = describe_result(score, replay.wrong);
+    let score = replay.score.map(|score| Score { min_moves: level.min_moves(), ..score });
+    let result = describe_result(score, replay.error);
     ResultRow { name, level: level.name, score, result }
 }
 
 /// Returns the text for the result column. An `error` in the story is shown only if the goals have not been reached.
 fn describe_result(score: Option<Score>, error: Option<String>) -> String {
-    // `reached` is the number of moves, or `None` if the story has not reached all goals.
+    // `moves_to_reach` is the number of moves, or `None` if the story has not reached all goals.
     match (score, error) {
-        (Some(score), _) if score.reached.is_some() => score.to_string(),
+        (Some(score), _) if score.moves_to_reach.is_some() => score.to_string(),
         (_, Some(error)) => format!("not reached: {error}"),
         (Some(score), None) => score.to_string(),
         (None, None) => "not reached".to_string(),
@@ -60,8 +60,8 @@ fn format_csv(rows: Vec<ResultRow>) -> String {
 
     let mut table = csv::format_row(&["name", "level", "moves", "fewest", "result"]);
     for ResultRow { name, level, score, result } in rows {
-        let moves = number_cell(score.and_then(|score| score.reached));
-        let fewest = number_cell(score.and_then(|score| score.fewest));
+        let moves = number_cell(score.and_then(|score| score.moves_to_reach));
+        let fewest = number_cell(score.and_then(|score| score.min_moves));
         table.push_str(&csv::format_row(&[name, level.to_string(), moves, fewest, result]));
     }
     csv::with_bom_unless_ascii(table)

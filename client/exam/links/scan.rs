@@ -147,6 +147,6 @@ pub fn decode_story(fragment: &str) -> Option<String> {
 /// Returns true if the fragment decodes to a story that parses without errors.
 pub fn is_valid_story(fragment: &str) -> bool {
     let Some(story) = decode_story(fragment) else { return false };
-    let parse_error = Story::read(&story).wrong;
+    let parse_error = Story::parse(&story).error;
     parse_error.is_none()
 }

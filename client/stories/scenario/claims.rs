@@ -9,7 +9,7 @@
 
 use std::time::{Duration, Instant};
 
-use raft_lab::play::{Claim, Entries, Finding, Line};
+use raft_lab::play::{Claim, EntryTracker, Finding, Line};
 use raft_lab::types::EntryId;
 
 use super::harness::{Harness, POLL_INTERVAL, ScenarioError, ScenarioResult};
@@ -24,7 +24,7 @@ pub struct ClaimChecker {
     /// The index of the first log line after the start of the story.
     pub story_start_line: LineIndex,
     /// Tracks which Raft entries the story's writes have created, so that a claim can name an entry by its string.
-    pub entries: Entries,
+    pub entries: EntryTracker,
     /// The index of the first log line that has not been passed to `entries` yet.
     next_untracked_line: LineIndex,
 }
@@ -71,9 +71,9 @@ impl ClaimChecker {
 
             let finding = claim.check(harness.lines.events_and_replies_since(first_line), &self.entries);
 
-            // Only a failed `see` claim is worth waiting for. `Missing`: its line has not been logged yet. `Kept`: the
+            // Only a failed `see` claim is worth waiting for. `Missing`: its line has not been logged yet. `NotViolated`: the
             // violation that it requires has not happened yet.
-            let may_come_true = matches!(finding, Finding::Missing { .. } | Finding::Kept(_));
+            let may_come_true = matches!(finding, Finding::Missing { .. } | Finding::NotViolated(_));
             if !may_come_true || timed_out {
                 return Ok(finding);
             }

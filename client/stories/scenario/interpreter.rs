@@ -14,7 +14,7 @@
 //! - Each node *holds* its outgoing messages in a queue, until the story delivers or drops them. Holding does not start
 //!   if the next line, apart from comments, delivers all messages anyway, or if the story ends.
 //!
-//! A parsed [`Line`] has the text of the line (`words`), and its [`Instruction`] (`says`).
+//! A parsed [`Line`] has the text of the line (`text`), and its [`Instruction`] (`instruction`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,9 +59,9 @@ impl Interpreter<'_> {
 
         for (index, line) in story.lines.iter().enumerate() {
             let later_lines = &story.lines[index + 1..];
-            match &line.says {
+            match &line.instruction {
                 Instruction::Lab { .. } => interpreter.prepare_cluster(story)?,
-                Instruction::Words(comment) => interpreter.print_comment(comment)?,
+                Instruction::Comment(comment) => interpreter.print_comment(comment)?,
                 Instruction::Question(question, choices) => interpreter.ask_question(question, choices)?,
                 Instruction::Claim(claim) => {
                     interpreter.claims.check(interpreter.harness, claim, line, interpreter.story_base)?;
@@ -173,7 +173,7 @@ impl Interpreter<'_> {
 
     /// Prints and executes the command in `line`. `later_lines` is the rest of the story.
     fn run_command(&mut self, line: &Line, later_lines: &[Line]) -> ScenarioResult {
-        let Line { words: text, says: instruction, .. } = line;
+        let Line { text, instruction, .. } = line;
         self.harness.narrator.print_story_command(text)?;
 
         if may_cause_messages(instruction) && needs_held_messages(later_lines) {
@@ -204,7 +204,7 @@ impl Interpreter<'_> {
             Instruction::Restart(nodes) => self.faults.restart(self.harness, nodes),
 
             // `run_story` handles these itself.
-            Instruction::Lab { .. } | Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {
+            Instruction::Lab { .. } | Instruction::Comment(_) | Instruction::Question(..) | Instruction::Claim(_) => {
                 Ok(())
             }
 
@@ -261,9 +261,9 @@ fn may_cause_messages(instruction: &Instruction) -> bool {
 /// Returns true if the nodes must hold their messages before `later_lines`. That is unnecessary if the story ends, or
 /// delivers all messages next.
 fn needs_held_messages(later_lines: &[Line]) -> bool {
-    let is_comment = |line: &Line| matches!(line.says, Instruction::Words(_));
+    let is_comment = |line: &Line| matches!(line.instruction, Instruction::Comment(_));
     let Some(next_line) = later_lines.iter().find(|line| !is_comment(line)) else { return false };
-    !delivers_all_messages(&next_line.says)
+    !delivers_all_messages(&next_line.instruction)
 }
 
 fn delivers_all_messages(instruction: &Instruction) -> bool {

@@ -48,7 +48,7 @@ pub fn send_read(harness: &mut Harness, node: NodeId, instruction: &Instruction,
 fn send_in_background(harness: &Harness, node: NodeId, instruction: &Instruction, request: Request) -> ScenarioResult {
     let address = harness.address(node).to_string();
     let reply_timeout = harness.options.timeout;
-    let request_text = instruction.request();
+    let request_text = instruction.request_text();
     let line_sender = harness.cluster_nodes.sender();
 
     start_thread("client", move || {

@@ -31,7 +31,7 @@ impl RunnableStory {
     /// Parses a story, and validates it by running it in the simulator. Rejects the commands that work only in the
     /// simulator.
     pub fn parse(name: &str, text: &str) -> Result<RunnableStory, String> {
-        let Story { mut lines, wrong: parse_error } = Story::read(text);
+        let Story { mut lines, error: parse_error } = Story::parse(text);
         if let Some(error) = parse_error {
             return Err(error);
         }
@@ -39,17 +39,17 @@ impl RunnableStory {
         // A command may be impossible only because an earlier claim has failed: for example, an expected message was
         // never sent. Such a story runs up to that command, so that the user sees the failed claim.
         let played = play::story(text);
-        if let Some(error) = &played.wrong
+        if let Some(error) = &played.error
             && played.failed_claims().is_empty()
         {
             return Err(error.clone());
         }
 
-        if let Some(line) = lines.iter().find(|line| needs_simulator(&line.says)) {
+        if let Some(line) = lines.iter().find(|line| needs_simulator(&line.instruction)) {
             return Err(line.error_message("not supported with real processes; use client play"));
         }
 
-        let mut instructions = lines.iter().map(|line| &line.says);
+        let mut instructions = lines.iter().map(|line| &line.instruction);
         let lab_command = instructions.find(|instruction| matches!(instruction, Instruction::Lab { .. }));
         let Some(&Instruction::Lab { size, pre_vote, .. }) = lab_command else {
             return Err("a story must start with a command like `lab 3`".to_string());
@@ -69,7 +69,7 @@ impl RunnableStory {
             pre_vote,
             keeps_leader: false,
             lines,
-            error_after_lines: played.wrong,
+            error_after_lines: played.error,
         })
     }
 }
@@ -78,8 +78,8 @@ impl RunnableStory {
 fn fails_without_pre_vote(lines: &[Line]) -> bool {
     let mut text = String::new();
     for line in lines {
-        text += &line.words;
-        if matches!(line.says, Instruction::Lab { .. }) {
+        text += &line.text;
+        if matches!(line.instruction, Instruction::Lab { .. }) {
             text += " pre-vote=off";
         }
         text.push('\n');
@@ -101,7 +101,7 @@ fn needs_simulator(instruction: &Instruction) -> bool {
 
 /// If the first line is a comment, removes the line and returns the comment.
 fn take_leading_comment(lines: &mut Vec<Line>) -> Option<String> {
-    let Instruction::Words(comment) = &lines.first()?.says else { return None };
+    let Instruction::Comment(comment) = &lines.first()?.instruction else { return None };
     let comment = comment.clone();
     lines.remove(0);
     Some(comment)

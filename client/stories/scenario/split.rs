@@ -122,7 +122,7 @@ fn runnable_story(plan: &SplitPlan, cluster_size: u64) -> RunnableStory {
         pre_vote: Some(plan.pre_vote),
         // The old leader need not step down first, because the story blocks the candidates' messages to it.
         keeps_leader: true,
-        lines: Story::read(&text).lines,
+        lines: Story::parse(&text).lines,
         error_after_lines: None,
     }
 }

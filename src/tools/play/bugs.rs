@@ -95,7 +95,7 @@ mod tests {
 
     fn assert_claims_hold(commands: &str) {
         let played = story(&commands.replace(';', "\n"));
-        assert_eq!(played.wrong, None);
+        assert_eq!(played.error, None);
         assert_eq!(played.failed_claims(), [""; 0], "{commands}");
     }
 

@@ -67,7 +67,7 @@ impl VirtualCluster {
             Answer::Error { code: ErrorCode::NoLeader, .. } => Some(NotLeader::NoLeader),
             _ => None,
         };
-        self.record_reply(response.client, ClientAnswer { words: text, place: None, not_leader });
+        self.record_reply(response.client, ClientAnswer { text, entry: None, not_leader });
     }
 
     /// Applies a committed entry, and replies to its client if one is waiting.
@@ -78,7 +78,7 @@ impl VirtualCluster {
 
         let text = summarize_reply(&response, Some(applied));
         let appended_entry = if let Applied::Ok(entry_id) = applied { Some(entry_id) } else { None };
-        self.record_reply(response.client, ClientAnswer { words: text, place: appended_entry, not_leader: None });
+        self.record_reply(response.client, ClientAnswer { text, entry: appended_entry, not_leader: None });
     }
 
     /// Replies to a linearizable read that the algorithm has confirmed.
@@ -87,12 +87,12 @@ impl VirtualCluster {
         let Some((Request::Get { key, .. }, label)) = node.requests.take_confirmed_read(token) else { return };
 
         let text = format_list(&node.store, &key);
-        self.record_reply(label, ClientAnswer { words: text, place: None, not_leader: None });
+        self.record_reply(label, ClientAnswer { text, entry: None, not_leader: None });
     }
 
     /// Adds the reply to the output of the run.
     fn record_reply(&mut self, label: String, answer: ClientAnswer) {
-        self.work_used += label.len() + answer.words.len();
+        self.work_used += label.len() + answer.text.len();
         self.trace.push(TraceItem::Client { at: self.now, request: label, answer: Some(answer) });
     }
 }

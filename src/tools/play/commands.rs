@@ -40,11 +40,11 @@ impl VirtualCluster {
 
             // Client requests. The text of a request, such as `append "SET 5"`, labels its lines in the output.
             Instruction::Write(id, command) => {
-                let label = instruction.request();
+                let label = instruction.request_text();
                 self.propose(*id, vec![(label, command.clone())])?;
             }
             Instruction::Read(id, key) => {
-                let label = instruction.request();
+                let label = instruction.request_text();
                 // Each key holds a list of strings. A read without a key reads the default list.
                 let key = key.as_deref().unwrap_or(LOG_KEY);
                 self.read(*id, vec![(label, key.to_string())])?;
@@ -77,8 +77,8 @@ impl VirtualCluster {
                 self.cut_all_except(is_within_group);
             }
 
-            // Comments (`Words`), quiz questions, assertions and goals do not affect the cluster.
-            Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => {}
+            // Comments (`Comment`), quiz questions, assertions and goals do not affect the cluster.
+            Instruction::Comment(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => {}
 
             // These two work only on the Python nodes that a student has written, not in the simulator.
             Instruction::Vote(..) | Instruction::Play(..) => {

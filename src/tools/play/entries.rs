@@ -5,7 +5,7 @@
 //! in the entry with index 2 and term 1.
 //!
 //! A line about a range of entries shows only the first and the last id, as in `COMMIT 5@1..8@3`. To tell whether that
-//! includes `6@1`, [`Entries`] remembers where each term begins. If the leader of term 3 was elected with a log that
+//! includes `6@1`, [`EntryTracker`] remembers where each term begins. If the leader of term 3 was elected with a log that
 //! ended at `6@1`, then every log that contains `8@3` looks like this:
 //!
 //! ```text
@@ -22,7 +22,7 @@ use crate::types::{Command, EntryId, Index, NodeId, Term};
 
 /// Tracks the entries that a story's writes have created.
 #[derive(Debug, Default)]
-pub struct Entries {
+pub struct EntryTracker {
     /// The story's writes, in request order.
     writes: Vec<RequestedWrite>,
     /// For each term, the entry that precedes its first entry.
@@ -43,19 +43,19 @@ struct RequestedWrite {
     id: Option<EntryId>,
 }
 
-/// The entries that contain a sought string. [`Entries::query_for`] builds this query.
+/// The entries that contain a sought string. [`EntryTracker::query_for`] builds this query.
 ///
 /// It identifies them in two ways. Texts are preferred, because buggy nodes can have different entries with the same
 /// id. Ids are needed for a log line that does not show the whole text, such as a line about a range.
 #[derive(Debug, Default)]
-pub struct Sought<'a> {
+pub struct EntryQuery<'a> {
     /// The texts of the matching entries, except those that are abbreviated in the log output.
     texts: Vec<&'a EntryText>,
     /// The ids of the matching entries. There are several if the string was appended more than once.
     ids: BTreeSet<EntryId>,
 }
 
-impl Entries {
+impl EntryTracker {
     /// Records that the story has sent `command`, which contains `strings`, to `node`.
     pub fn record_write(&mut self, node: NodeId, command: &Command, strings: Vec<Arc<str>>) {
         self.writes.push(RequestedWrite { node, strings, text: EntryText::of(command), id: None });
@@ -106,8 +106,8 @@ impl Entries {
     }
 
     /// Returns a query for the entries that contain `string`.
-    pub(crate) fn query_for(&self, string: &str) -> Sought<'_> {
-        let mut query = Sought::default();
+    pub(crate) fn query_for(&self, string: &str) -> EntryQuery<'_> {
+        let mut query = EntryQuery::default();
         for write in &self.writes {
             let contains_string = write.strings.iter().any(|written| written.as_ref() == string);
             if !contains_string {
@@ -126,7 +126,7 @@ impl Entries {
     }
 
     /// Returns whether `event` is about any of the entries in `query`.
-    pub(crate) fn event_matches(&self, event: &Event, query: &Sought) -> bool {
+    pub(crate) fn event_matches(&self, event: &Event, query: &EntryQuery) -> bool {
         match whole_text_of_single_entry(event) {
             Some(text) => query.texts.contains(&text),
             None => query.ids.iter().any(|id| self.is_about(event, *id)),

@@ -37,9 +37,9 @@ pub struct Score {
     /// The number of moves made since the first goal.
     pub moves: u64,
     /// The number of moves it took to reach all goals, or `None` if they have not all been reached.
-    pub reached: Option<u64>,
+    pub moves_to_reach: Option<u64>,
     /// The `MIN_MOVES` of the last goal, if the story gives it.
-    pub fewest: Option<u64>,
+    pub min_moves: Option<u64>,
 }
 
 impl Score {
@@ -60,7 +60,7 @@ impl Score {
 
         let final_line = line_reaching_last_goal(goals, moves_by_line.len(), &holds);
         let moves_to_reach = final_line.map(|line| without_setup(moves_by_line[line]));
-        Some(Score { moves: without_setup(*total_moves), reached: moves_to_reach, fewest: min_moves })
+        Some(Score { moves: without_setup(*total_moves), moves_to_reach, min_moves })
     }
 }
 
@@ -120,12 +120,12 @@ fn shortest_prefix(lines: Range<usize>, holds: impl Fn(Range<usize>) -> bool) ->
 
 impl fmt::Display for Score {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(moves_to_reach) = self.reached else {
+        let Some(moves_to_reach) = self.moves_to_reach else {
             return write!(f, "not reached; {} so far", format_moves(self.moves));
         };
 
         write!(f, "reached with {}", format_moves(moves_to_reach))?;
-        match self.fewest {
+        match self.min_moves {
             Some(min_moves) if moves_to_reach <= min_moves => write!(f, ", the fewest"),
             Some(min_moves) => write!(f, "; it can be done with {min_moves}"),
             None => Ok(()),
@@ -145,7 +145,7 @@ mod tests {
     /// Plays the story `text`, asserts that it has no error, and returns its score.
     fn score(text: &str) -> Option<Score> {
         let run = story(text);
-        assert_eq!(run.wrong, None, "{text}");
+        assert_eq!(run.error, None, "{text}");
         run.score
     }
 
@@ -170,7 +170,7 @@ mod tests {
             ("goal 9 see COMMIT \"x\"\ntimer 1\ndeliver\nappend 1 \"x\"\ndeliver", Some(17), 0),
         ] {
             let actual = score(&format!("{lab}{text}")).unwrap();
-            assert_eq!((actual.reached, actual.fewest), (reached, Some(9)), "{text}");
+            assert_eq!((actual.moves_to_reach, actual.min_moves), (reached, Some(9)), "{text}");
             assert!(moves == 0 || actual.moves == moves, "{text}: {actual:?}");
         }
         assert_eq!(score("lab 3\ntimer 1"), None);
@@ -181,10 +181,10 @@ mod tests {
         let two_leaders = "timer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ndeliver 2->3.1\ndeliver 3->2\ntimer 2";
         let actual =
             score(&format!("lab 3 pre-vote=off bug=1\ngoal see judge: election-safety\n{two_leaders}")).unwrap();
-        assert_eq!((actual.reached, actual.moves, actual.fewest), (Some(6), 7, None));
+        assert_eq!((actual.moves_to_reach, actual.moves, actual.min_moves), (Some(6), 7, None));
         let late = score(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\ngoal see judge: election-safety\ntimer 1"))
             .unwrap();
-        assert_eq!(late.reached, Some(0));
+        assert_eq!(late.moves_to_reach, Some(0));
         let claims = "never judge: election-safety\nsee judge: leader-completeness";
         let failures = story(&format!("lab 3 pre-vote=off bug=1\n{two_leaders}\n{claims}")).failed_claims();
         assert!(failures[0].ends_with("node_1 and node_2 are both leaders of term 1"), "{failures:?}");
@@ -196,10 +196,10 @@ mod tests {
         let goals = "lab 3 pre-vote=off bug=1\ngoal see 3: START\ngoal see judge: election-safety";
         let two_leaders = "timer 1\ntimer 2\ndeliver 1->3\ndeliver 3->1\ndeliver 2->3.1\ndeliver 3->2";
         let moves = format!("{two_leaders}\ncrash 1 3\nrestart 1\nrestart 3");
-        assert_eq!(score(&format!("{goals}\n{moves}")).unwrap().reached, Some(10));
+        assert_eq!(score(&format!("{goals}\n{moves}")).unwrap().moves_to_reach, Some(10));
 
         // node_1 restarts after the violation, but before the first goal is reached.
-        assert_eq!(score(&format!("{goals}\ngoal see 1: START\n{moves}")).unwrap().reached, None);
+        assert_eq!(score(&format!("{goals}\ngoal see 1: START\n{moves}")).unwrap().moves_to_reach, None);
     }
 
     #[test]
@@ -217,7 +217,7 @@ mod tests {
             ),
             (&"goal see LEADER\n".repeat(6), "a story has at most 5 goals"),
         ] {
-            let error = story(&format!("lab 3\n{text}")).wrong.unwrap_or_default();
+            let error = story(&format!("lab 3\n{text}")).error.unwrap_or_default();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::bugs::Bug;
 use super::claims::Claim;
-use super::members::{Direction, Messages};
+use super::members::{Direction, MessageSelection};
 use crate::text::quote;
 use crate::types::{Command, NodeId};
 
@@ -17,7 +17,7 @@ use crate::types::{Command, NodeId};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Instruction<C = Claim> {
     /// A comment for the reader (`#`).
-    Words(String),
+    Comment(String),
     /// A quiz question for the reader (`?`) and its possible answers. The first answer is the correct one.
     Question(String, Vec<String>),
     /// `lab 3`: creates a cluster of `size` nodes, optionally with a deliberate `bug`.
@@ -34,11 +34,11 @@ pub enum Instruction<C = Claim> {
     /// `deliver`: delivers all messages, and then the messages that they cause.
     DeliverAll,
     /// `deliver 1->2`: delivers the selected messages in flight.
-    Deliver(Messages),
+    Deliver(MessageSelection),
     /// `drop 1->2`
-    Drop(Messages),
+    Drop(MessageSelection),
     /// `duplicate 1->2`
-    Duplicate(Messages),
+    Duplicate(MessageSelection),
     /// `append 1 "SET 5"` or `put 1 "pets" "cat"`: a client appends a string to the log, or modifies a key.
     Write(NodeId, Command),
     /// `read 1 "pets"`: a client reads the list stored under this key. Without a key, it reads the strings that
@@ -80,7 +80,7 @@ pub enum StubBehaviour {
 
 impl<C> Instruction<C> {
     /// Formats the client's request, such as `append "SET 5"`, `put "pets" "cat"` or `read`.
-    pub fn request(&self) -> String {
+    pub fn request_text(&self) -> String {
         match self {
             Instruction::Write(_, Command::Append { text, .. }) => format!("append {}", quote(text)),
             Instruction::Write(_, command) => command.display_text(),

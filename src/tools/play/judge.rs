@@ -9,7 +9,7 @@ use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::{Property, Violation};
 
 /// Looks up a property by its short name, such as `election-safety`.
-pub fn property(name: &str) -> Result<Property, String> {
+pub fn parse_property(name: &str) -> Result<Property, String> {
     if let Some(property) = Property::ALL.into_iter().find(|property| property.short_name() == name) {
         return Ok(property);
     }

@@ -35,14 +35,14 @@ impl VirtualCluster {
     /// Creates the cluster for a story, with all nodes started and connected.
     pub fn for_story(size: u64, pre_vote: bool, bug: Option<Bug>, disk_seed: u64) -> Result<VirtualCluster, String> {
         // Send one entry per message, as in the paper's figures.
-        let window = Limits { max_entries_per_message: 1, ..Limits::default() };
+        let limits = Limits { max_entries_per_message: 1, ..Limits::default() };
         let mut cluster = VirtualCluster {
             story_mode: true,
             now: START_TIME,
             step_duration: STEP_DURATION,
             bug,
             disk_seed,
-            window,
+            limits,
             ..VirtualCluster::default()
         };
 
@@ -116,7 +116,7 @@ impl VirtualCluster {
     fn start(&mut self, id: NodeId) -> Result<(), String> {
         self.now += self.step_duration;
         let now = self.now;
-        let window = self.window;
+        let window = self.limits;
 
         let node = self.node(id);
         if node.raft.is_some() {

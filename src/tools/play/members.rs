@@ -8,7 +8,7 @@
 //! append 1 "SET 5"     a node and a string
 //! ```
 //!
-//! The arguments of an assertion (`see`, `never`) have their own parsers, which implement [`ReadClaim`].
+//! The arguments of an assertion (`see`, `never`) have their own parsers, which implement [`ParseClaim`].
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ const NO_NODE_ERROR: &str = "expected a node";
 pub type Direction = (NodeId, NodeId);
 
 /// Selects messages in flight: all on these links, or only the one at this 1-based position on its link.
-pub type Messages = (Vec<Direction>, Option<usize>);
+pub type MessageSelection = (Vec<Direction>, Option<usize>);
 
 /// The nodes of the cluster, numbered from 1 up to this size. Node arguments are validated against it. It is 0 until
 /// the story's `lab` command has created the cluster.
@@ -162,7 +162,7 @@ impl Members {
     }
 
     /// Parses a message selection: `1->2 *->3` selects all messages on these links, `1->2.3` only the third on `1->2`.
-    pub fn messages(self, words: &[&str]) -> Result<Messages, String> {
+    pub fn messages(self, words: &[&str]) -> Result<MessageSelection, String> {
         if let [word] = words
             && let Some((link_text, position_text)) = word.split_once('.')
         {
@@ -244,10 +244,10 @@ fn parse_strings(text: &str) -> Result<Vec<Arc<str>>, TextError> {
 
 /// A parser for a *claim*: a `see` or `never` assertion about the nodes' output. raft-lab's nodes and students' nodes
 /// print different output, so each kind has its own claim type.
-pub trait ReadClaim: Sized {
+pub trait ParseClaim: Sized {
     /// Parses the text after the keyword: `never` if `is_never` is true, otherwise `see`. `strings` lists the strings
     /// that the story has used so far, or is `None` to allow any string.
-    fn read(is_never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
+    fn parse(is_never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Self, String>;
 }
 
 pub fn error_text(error: TextError) -> String {

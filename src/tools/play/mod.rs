@@ -15,7 +15,7 @@
 //!      deliver
 //!      see 1: LEADER STATE",
 //! );
-//! assert_eq!(run.wrong, None); // Every line was parsed and executed.
+//! assert_eq!(run.error, None); // Every line was parsed and executed.
 //! assert_eq!(run.failed_claims(), Vec::<String>::new()); // No claim failed.
 //! ```
 //!
@@ -62,17 +62,17 @@ pub(crate) mod search;
 mod transcripts;
 
 pub use claims::{Claim, Finding, claim_keywords};
-pub use entries::Entries;
+pub use entries::EntryTracker;
 pub use goal::Score;
 pub use help::{COMMANDS, CommandHelp, Support};
 pub use instruction::{Instruction, StubBehaviour};
-pub use members::{Direction, Members, Messages, ReadClaim};
-pub use network::InFlight;
+pub use members::{Direction, Members, MessageSelection, ParseClaim};
+pub use network::MessageRecord;
 #[cfg(test)]
 use output::run_line;
 pub use output::{LineContent, PlayedStory, RunLine};
 pub use playback::story;
-pub use script::{Line, MAX_STORY, Story, read_story};
+pub use script::{Line, MAX_STORY_BYTES, Story, parse_story};
 pub use state::ClientAnswer;
 pub use variables::{FollowerIndexes, NodeVariables, Variables};
 

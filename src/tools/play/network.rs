@@ -97,21 +97,21 @@ impl Cuts {
 
 /// The history of a message that was still in flight after some line of the story.
 #[derive(Debug)]
-pub struct InFlight {
+pub struct MessageRecord {
     pub from: NodeId,
     pub to: NodeId,
     /// The message in wire format, truncated if it is long.
     pub text: String,
     /// The number of the story line that sent the message, as in [`RunLine::step`](super::RunLine::step).
-    pub sent: usize,
+    pub sent_step: usize,
     /// The number of the story line that delivered or dropped it, or `None` if it is still in flight at the end.
-    pub gone: Option<usize>,
+    pub removed_step: Option<usize>,
 }
 
 /// Records when each message of a story enters and leaves the network.
 #[derive(Debug, Default)]
 pub struct MessageLog {
-    pub messages: Vec<InFlight>,
+    pub messages: Vec<MessageRecord>,
     /// Maps the id of each pending message to its index in `messages`.
     index_by_id: BTreeMap<u64, usize>,
 }
@@ -131,12 +131,12 @@ impl MessageLog {
             let (from, to) = message.link();
             let text = format(message);
             self.index_by_id.insert(id, self.messages.len());
-            self.messages.push(InFlight { from, to, text, sent: step, gone: None });
+            self.messages.push(MessageRecord { from, to, text, sent_step: step, removed_step: None });
         }
 
         // The remaining messages are no longer pending, so this line has delivered or dropped them.
         for index in previously_pending.into_values() {
-            self.messages[index].gone = Some(step);
+            self.messages[index].removed_step = Some(step);
         }
     }
 }

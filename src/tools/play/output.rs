@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use super::claims::Finding;
 use super::goal::Score;
-use super::network::InFlight;
+use super::network::MessageRecord;
 use super::state::{ClientAnswer, TraceItem};
 use super::variables::Variables;
 use crate::event::mark::Marker;
@@ -27,13 +27,13 @@ use crate::types::NodeId;
 pub struct PlayedStory {
     pub lines: Vec<RunLine>,
     /// The messages that stayed in flight after the story line that sent them.
-    pub messages: Vec<InFlight>,
+    pub messages: Vec<MessageRecord>,
     /// Each change of the nodes' variables.
     pub variables: Vec<Variables>,
     /// The user's progress towards the goals, if the story has any.
     pub score: Option<Score>,
     /// The error for the line that could not be parsed or executed, if any. The run stops before that line.
-    pub wrong: Option<String>,
+    pub error: Option<String>,
 }
 
 /// One line of a run's output.
@@ -46,7 +46,7 @@ pub struct RunLine {
     /// The virtual time of day.
     pub at: Duration,
     /// The source and content of the line.
-    pub said: LineContent,
+    pub content: LineContent,
     /// The formatted line: `TIME node_1 …` for a node, `TIME web …` for a client, or `TIME story …`.
     pub text: String,
 }
@@ -65,11 +65,11 @@ pub enum LineContent {
     /// A checked claim.
     Claim {
         /// The text of the claim.
-        words: String,
+        text: String,
         /// The result of the check. It refers to lines by their index in [`PlayedStory::lines`].
         finding: Finding,
         /// The reason for the failure, or `None` if the claim holds.
-        why: Option<String>,
+        failure: Option<String>,
     },
 }
 
@@ -78,7 +78,7 @@ impl PlayedStory {
     pub fn failed_claims(&self) -> Vec<String> {
         let mut failures = Vec::new();
         for line in &self.lines {
-            if let LineContent::Claim { why: Some(reason), .. } = &line.said {
+            if let LineContent::Claim { failure: Some(reason), .. } = &line.content {
                 failures.push(reason.clone());
             }
         }
@@ -102,15 +102,15 @@ pub(super) fn run_line(item: TraceItem, markers: &mut BTreeMap<NodeId, Marker>) 
 
             let mark = marker.next(&log_line);
             let text = format!("{log_line} {mark}");
-            Some(RunLine { step: 0, moves: 0, at: event.at, said: LineContent::Node(event), text })
+            Some(RunLine { step: 0, moves: 0, at: event.at, content: LineContent::Node(event), text })
         }
         TraceItem::Client { at, request, answer } => {
             let status = match &answer {
-                Some(answer) => answer.words.as_str(),
+                Some(answer) => answer.text.as_str(),
                 None => "asked",
             };
             let text = format!("{} web {request}: {status}", TimeOfDay(at));
-            Some(RunLine { step: 0, moves: 0, at, said: LineContent::Client { request, answer }, text })
+            Some(RunLine { step: 0, moves: 0, at, content: LineContent::Client { request, answer }, text })
         }
     }
 }

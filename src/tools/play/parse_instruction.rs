@@ -17,17 +17,17 @@ use std::time::Duration;
 use super::bugs::Bug;
 use super::help::COMMANDS;
 use super::instruction::{Instruction, StubBehaviour};
-use super::members::{Direction, Members, ReadClaim, error_text, split_list, split_words};
+use super::members::{Direction, Members, ParseClaim, error_text, split_list, split_words};
 use crate::text::{Tokens, nearest, number};
 use crate::types::{Command, KeyWrite, MAX_CLUSTER_SIZE, WriteKind};
 use crate::wire::fault::{MAX_DOWNTIME, read_time};
 
-impl<C: ReadClaim> Instruction<C> {
+impl<C: ParseClaim> Instruction<C> {
     /// Parses a line. `members` knows the nodes of the cluster, and parses the node and link arguments. `C` parses
     /// claims. `strings` lists the strings that the story has used so far.
-    pub fn read(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
+    pub fn parse(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
         if let Some(comment) = line.strip_prefix('#') {
-            return Ok(Instruction::Words(comment.trim().to_string()));
+            return Ok(Instruction::Comment(comment.trim().to_string()));
         }
         if let Some(quiz) = line.strip_prefix('?') {
             let mut parts = quiz.split('|').map(|part| part.trim().to_string());
@@ -56,7 +56,7 @@ fn starts_comment(word: &str) -> bool {
     !after_hash.starts_with(|c: char| c.is_ascii_digit())
 }
 
-fn parse_command<C: ReadClaim>(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
+fn parse_command<C: ParseClaim>(line: &str, members: Members, strings: &[Arc<str>]) -> Result<Instruction<C>, String> {
     let (command, arguments) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let words = split_list(arguments);
 
@@ -104,7 +104,7 @@ fn parse_command<C: ReadClaim>(line: &str, members: Members, strings: &[Arc<str>
         // Claims.
         "see" | "never" => {
             let is_never = command == "never";
-            Instruction::Claim(C::read(is_never, arguments, members, Some(strings))?)
+            Instruction::Claim(C::parse(is_never, arguments, members, Some(strings))?)
         }
         "goal" => parse_goal(arguments, members)?,
 
@@ -183,7 +183,7 @@ fn parse_links_to_cut(words: &[&str], members: Members) -> Result<Vec<Direction>
 
 /// Parses the arguments of `goal`, a claim that the user must make true: `see 3: LEADER`. The minimum number of moves
 /// (deliveries, timeouts, …) may come first: `6 see 3: LEADER`.
-fn parse_goal<C: ReadClaim>(arguments: &str, members: Members) -> Result<Instruction<C>, String> {
+fn parse_goal<C: ParseClaim>(arguments: &str, members: Members) -> Result<Instruction<C>, String> {
     let Some((moves_text, claim_text)) = arguments.split_once("see ") else {
         return Err("expected a claim after `goal`, like `goal see 3: LEADER`".to_string());
     };
@@ -196,7 +196,7 @@ fn parse_goal<C: ReadClaim>(arguments: &str, members: Members) -> Result<Instruc
 
     let is_never = false;
     // `None` allows any string in the claim, because the user may append that string later.
-    let claim = C::read(is_never, claim_text, members, None)?;
+    let claim = C::parse(is_never, claim_text, members, None)?;
     Ok(Instruction::Goal(min_moves, claim))
 }
 

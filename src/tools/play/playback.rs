@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::claims::{Claim, Finding};
-use super::entries::Entries;
+use super::entries::EntryTracker;
 use super::goal::{Goal, Score};
 use super::instruction::Instruction;
 use super::lifecycle::START_TIME;
@@ -33,7 +33,7 @@ const CLAIM_COST_DIVISOR: usize = 8;
 
 /// Plays a story in virtual time.
 pub fn story(text: &str) -> PlayedStory {
-    let Story { lines, wrong: parse_error } = Story::read(text);
+    let Story { lines, error: parse_error } = Story::parse(text);
 
     let mut playback = Playback::default();
     // The seed determines the random ids of the nodes' disks, which must differ between stories.
@@ -51,7 +51,7 @@ pub fn story(text: &str) -> PlayedStory {
 fn checksum(lines: &[Line]) -> u32 {
     let mut crc = 0;
     for line in lines {
-        crc = crc32(crc, line.words.as_bytes());
+        crc = crc32(crc, line.text.as_bytes());
         crc = crc32(crc, b"\n");
     }
     crc
@@ -67,7 +67,7 @@ struct Playback {
     /// Records when each message was in flight.
     message_log: MessageLog,
     /// Tracks which log entries contain the story's strings. Claims about strings need this.
-    entries: Entries,
+    entries: EntryTracker,
     variables: Vec<Variables>,
     goals: Vec<Goal>,
     /// The number of moves so far.
@@ -79,7 +79,7 @@ struct Playback {
 impl Playback {
     /// Executes one line, and appends its output. `step` is the line's number, not counting blank lines.
     fn play_line(&mut self, step: usize, line: &Line) -> Result<(), String> {
-        let instruction = &line.says;
+        let instruction = &line.instruction;
         // The cluster's clock is at zero until the command `lab` has created the nodes.
         let started_at = self.cluster.now.max(START_TIME);
 
@@ -88,9 +88,9 @@ impl Playback {
             Instruction::Claim(claim) => self.check_claim(claim, line),
             Instruction::Goal(min_moves, claim) => {
                 self.add_goal(claim, *min_moves);
-                LineContent::Goal(without_min_moves(&line.words))
+                LineContent::Goal(without_min_moves(&line.text))
             }
-            _ => LineContent::Story(line.words.clone()),
+            _ => LineContent::Story(line.text.clone()),
         };
 
         if let Instruction::Write(node, command) = instruction {
@@ -112,15 +112,15 @@ impl Playback {
         let finding = claim.check(self.claimable_lines(0..line_count), &self.entries);
         let failure = finding.failure_reason(|index| &self.output[index].text);
         let error = failure.map(|reason| line.error_message(&reason));
-        LineContent::Claim { words: line.words.clone(), finding, why: error }
+        LineContent::Claim { text: line.text.clone(), finding, failure: error }
     }
 
     /// Returns the index, event and text of each output line in `range` that a claim can match: the nodes' log lines,
     /// and the replies to clients. A reply has no event.
     fn claimable_lines(&self, range: Range<usize>) -> impl Iterator<Item = (usize, Option<&Event>, &str)> + Clone {
         range.filter_map(|index| match &self.output[index] {
-            RunLine { said: LineContent::Node(event), text, .. } => Some((index, Some(event), text.as_str())),
-            RunLine { said: LineContent::Client { answer: Some(_), .. }, text, .. } => {
+            RunLine { content: LineContent::Node(event), text, .. } => Some((index, Some(event), text.as_str())),
+            RunLine { content: LineContent::Client { answer: Some(_), .. }, text, .. } => {
                 Some((index, None, text.as_str()))
             }
             _ => None,
@@ -137,12 +137,12 @@ impl Playback {
     /// Appends the output line that repeats the story's `line`: `07:28:12.417 story see 1: LEADER: holds`.
     fn push_echo(&mut self, step: usize, time: Duration, line: &Line, echo: LineContent) {
         let verdict = match &echo {
-            LineContent::Claim { why: None, .. } => ": holds",
-            LineContent::Claim { why: Some(_), .. } => ": does not hold",
+            LineContent::Claim { failure: None, .. } => ": holds",
+            LineContent::Claim { failure: Some(_), .. } => ": does not hold",
             _ => "",
         };
-        let text = format!("{} story {}{verdict}", TimeOfDay(time), line.words);
-        self.output.push(RunLine { step, moves: self.moves, at: time, said: echo, text });
+        let text = format!("{} story {}{verdict}", TimeOfDay(time), line.text);
+        self.output.push(RunLine { step, moves: self.moves, at: time, content: echo, text });
     }
 
     /// Appends the lines that the nodes and clients have produced since the last call, and counts the moves.
@@ -167,13 +167,7 @@ impl Playback {
         move_counts.push(self.moves);
         let score = Score::of(&self.goals, self.setup_moves, &move_counts, |claim, range| self.holds(claim, range));
 
-        PlayedStory {
-            lines: self.output,
-            messages: self.message_log.messages,
-            variables: self.variables,
-            score,
-            wrong: error,
-        }
+        PlayedStory { lines: self.output, messages: self.message_log.messages, variables: self.variables, score, error }
     }
 
     /// Returns whether `claim` holds for the output lines in `range`.

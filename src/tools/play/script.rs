@@ -14,18 +14,18 @@ use std::sync::Arc;
 use super::claims::Claim;
 use super::goal::MAX_GOALS;
 use super::instruction::Instruction;
-use super::members::{Members, ReadClaim};
+use super::members::{Members, ParseClaim};
 use crate::text::shorten;
 
 /// The maximum size of a story, in bytes.
-pub const MAX_STORY: usize = 64 * 1024;
+pub const MAX_STORY_BYTES: usize = 64 * 1024;
 
 /// A parsed story.
 #[derive(Debug)]
 pub struct Story<C = Claim> {
     pub lines: Vec<Line<C>>,
     /// The first parse error, if any. Parsing stops at that line.
-    pub wrong: Option<String>,
+    pub error: Option<String>,
 }
 
 /// A parsed, non-blank line of a story.
@@ -34,24 +34,24 @@ pub struct Line<C = Claim> {
     /// The 1-based line number in the story's text.
     pub number: usize,
     /// The text of the line, trimmed.
-    pub words: String,
+    pub text: String,
     /// The instruction parsed from the text.
-    pub says: Instruction<C>,
+    pub instruction: Instruction<C>,
 }
 
 impl Story {
     /// Parses a story for raft-lab's own nodes.
-    pub fn read(text: &str) -> Story {
-        read_story(text)
+    pub fn parse(text: &str) -> Story {
+        parse_story(text)
     }
 }
 
 /// Parses a story. The claim type `C` is generic because stories also run against a node written by a student, which
 /// prints different log lines.
-pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
-    if text.len() > MAX_STORY {
-        let error = format!("the story is too long: the limit is {MAX_STORY} bytes");
-        return Story { lines: Vec::new(), wrong: Some(error) };
+pub fn parse_story<C: ParseClaim>(text: &str) -> Story<C> {
+    if text.len() > MAX_STORY_BYTES {
+        let error = format!("the story is too long: the limit is {MAX_STORY_BYTES} bytes");
+        return Story { lines: Vec::new(), error: Some(error) };
     }
 
     let mut parser = StoryParser::default();
@@ -63,11 +63,11 @@ pub fn read_story<C: ReadClaim>(text: &str) -> Story<C> {
         }
 
         match parser.parse_line(line_text) {
-            Ok(instruction) => lines.push(Line { number, words: line_text.to_string(), says: instruction }),
-            Err(reason) => return Story { lines, wrong: Some(line_error(number, line_text, &reason)) },
+            Ok(instruction) => lines.push(Line { number, text: line_text.to_string(), instruction }),
+            Err(reason) => return Story { lines, error: Some(line_error(number, line_text, &reason)) },
         }
     }
-    Story { lines, wrong: None }
+    Story { lines, error: None }
 }
 
 /// Remembers what the earlier lines have declared, because that determines what a later line may say.
@@ -83,8 +83,8 @@ struct StoryParser {
 }
 
 impl StoryParser {
-    fn parse_line<C: ReadClaim>(&mut self, text: &str) -> Result<Instruction<C>, String> {
-        let instruction = Instruction::read(text, self.members, &self.strings)?;
+    fn parse_line<C: ParseClaim>(&mut self, text: &str) -> Result<Instruction<C>, String> {
+        let instruction = Instruction::parse(text, self.members, &self.strings)?;
 
         match instruction {
             Instruction::Lab { size, .. } => self.members = Members(size),
@@ -112,7 +112,7 @@ impl StoryParser {
 impl<C> Line<C> {
     /// Formats an error message that quotes this line.
     pub fn error_message(&self, reason: &str) -> String {
-        line_error(self.number, &self.words, reason)
+        line_error(self.number, &self.text, reason)
     }
 }
 

@@ -48,9 +48,9 @@ impl Pending for Envelope {
 #[derive(Clone, Debug)]
 pub struct ClientAnswer {
     /// The text of the reply.
-    pub words: String,
+    pub text: String,
     /// The id of the entry that contains the client's string, or `None` if nothing was appended.
-    pub place: Option<EntryId>,
+    pub entry: Option<EntryId>,
     /// Set if the node has redirected the client, or knows no leader.
     pub not_leader: Option<NotLeader>,
 }
@@ -176,7 +176,7 @@ pub struct VirtualCluster {
     /// because `client verify` treats log lines with the same disk ids as one run.
     pub disk_seed: u64,
     /// The size limits for replicating and applying entries.
-    pub window: Limits,
+    pub limits: Limits,
 
     pub nodes: BTreeMap<NodeId, VirtualNode>,
     /// The messages that are sent but not yet delivered, the oldest first.

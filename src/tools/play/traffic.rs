@@ -64,9 +64,9 @@ pub fn traffic_by_line(story: &str) -> Vec<Traffic> {
     let mut has_stopped = false;
 
     let mut history = Vec::new();
-    for line in Story::read(story).lines {
-        match &line.says {
-            Instruction::Words(_) | Instruction::Question(..) => has_stopped = true,
+    for line in Story::parse(story).lines {
+        match &line.instruction {
+            Instruction::Comment(_) | Instruction::Question(..) => has_stopped = true,
             Instruction::Claim(_) => {}
             command => {
                 if has_stopped {
@@ -94,7 +94,7 @@ impl Traffic {
     /// Records the effects of a command that the cluster has just executed.
     fn record(&mut self, command: &Instruction, cluster: &mut VirtualCluster) {
         if let Instruction::Write(node, _) | Instruction::Read(node, _) = command {
-            self.requests.push(ClientRequest { to: *node, text: command.request(), state: RequestState::Waiting });
+            self.requests.push(ClientRequest { to: *node, text: command.request_text(), state: RequestState::Waiting });
         }
         self.record_trace(std::mem::take(&mut cluster.trace));
 
@@ -192,7 +192,7 @@ mod tests {
     fn requests(commands: &str) -> String {
         let traffic = last_traffic(&format!("{ELECTION}; {commands}"));
         let describe = |request: &ClientRequest| match &request.state {
-            RequestState::Answered(answer) => format!("{} at {}: {}", request.text, request.to, answer.words),
+            RequestState::Answered(answer) => format!("{} at {}: {}", request.text, request.to, answer.text),
             state => format!("{} at {}: {state:?}", request.text, request.to),
         };
         Vec::from_iter(traffic.requests.iter().map(describe)).join(", ")

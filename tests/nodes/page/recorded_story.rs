@@ -19,8 +19,8 @@ impl RecordedStory {
     pub fn try_command(&mut self, command: &str) -> bool {
         // The parser needs the first command, `lab`, for the number of nodes.
         let first_command = self.commands.first().map_or("", String::as_str);
-        let Story { lines, wrong: parse_error } = Story::read(&format!("{first_command}\n{command}"));
-        if parse_error.is_some() || self.cluster.execute(&lines[lines.len() - 1].says).is_err() {
+        let Story { lines, error: parse_error } = Story::parse(&format!("{first_command}\n{command}"));
+        if parse_error.is_some() || self.cluster.execute(&lines[lines.len() - 1].instruction).is_err() {
             return false;
         }
 

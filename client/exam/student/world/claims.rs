@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use raft_lab::play::{Finding, Members, ReadClaim};
+use raft_lab::play::{Finding, Members, ParseClaim};
 use raft_lab::text::{Strings, quote, unquote};
 use raft_lab::types::NodeId;
 use raft_lab::types::field::parse_node_name_or_number;
@@ -56,8 +56,8 @@ struct TraceLine<'a> {
 
 const SYNTAX_HINT: &str = "write `leads`, a call like `request_vote(1, 2) = True`, quoted text, or `has \"SET 5\"`";
 
-impl ReadClaim for StudentClaim {
-    fn read(
+impl ParseClaim for StudentClaim {
+    fn parse(
         never: bool,
         text: &str,
         members: Members,
@@ -239,7 +239,7 @@ impl StudentClaim {
                 } else {
                     format!("{node} is down")
                 };
-                return Ok(Finding::Broken(Vec::new(), reason));
+                return Ok(Finding::Violated(Vec::new(), reason));
             }
         }
         Ok(Finding::Holds(Vec::new()))
@@ -276,7 +276,7 @@ impl StudentClaim {
 
     fn check_no_line_matches(&self, lines: &[TraceLine]) -> Finding {
         match lines.iter().find(|line| self.pattern.matches(line.text)) {
-            Some(forbidden_line) => Finding::Came(forbidden_line.index),
+            Some(forbidden_line) => Finding::Occurred(forbidden_line.index),
             None => Finding::Holds(Vec::new()),
         }
     }
@@ -287,7 +287,7 @@ impl StudentClaim {
         }
 
         let last_near_match = lines.iter().rfind(|line| self.pattern.is_near_match(line.text));
-        Finding::Missing { by: None, nearest: last_near_match.map(|line| line.index) }
+        Finding::Missing { node: None, nearest: last_near_match.map(|line| line.index) }
     }
 
     fn check_each_node_matches(&self, nodes: &[NodeId], lines: &[TraceLine]) -> Finding {
@@ -307,7 +307,7 @@ impl StudentClaim {
         }
 
         match unmatched_nodes.first() {
-            Some(node) => Finding::Missing { by: Some(*node), nearest: last_near_match },
+            Some(node) => Finding::Missing { node: Some(*node), nearest: last_near_match },
             None => Finding::Holds(matching_lines),
         }
     }
@@ -320,7 +320,7 @@ fn check_current_leader(expected_leader: Option<NodeId>, leaders: &[NodeId]) -> 
         [] => "there is no leader now".to_string(),
         _ => format!("now {} nodes lead", leaders.len()),
     };
-    Finding::Broken(Vec::new(), reason)
+    Finding::Violated(Vec::new(), reason)
 }
 
 #[cfg(test)]
@@ -338,7 +338,7 @@ mod tests {
     ];
 
     fn parse_claim(never: bool, text: &str) -> Result<StudentClaim, String> {
-        StudentClaim::read(never, text, Members(3), None)
+        StudentClaim::parse(never, text, Members(3), None)
     }
 
     #[test]
@@ -360,7 +360,7 @@ mod tests {
 
     #[test]
     fn unmatched_claim_reports_node_and_nearest_line() {
-        let missing = |by, nearest| Finding::Missing { by, nearest };
+        let missing = |node, nearest| Finding::Missing { node, nearest };
         for (text, finding) in [
             ("2: request_vote(1, 1) = False", missing(Some(NodeId(2)), Some(2))),
             ("*: \"SET 5\"", missing(Some(NodeId(2)), None)),
@@ -384,7 +384,7 @@ mod tests {
 
     #[test]
     fn never_claim_fails_only_on_matching_line() {
-        assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check_trace(&TRACE, &[]), Finding::Came(5));
+        assert_eq!(parse_claim(true, "3: \"SET 5\"").unwrap().check_trace(&TRACE, &[]), Finding::Occurred(5));
         // The word `prints` in line 5 is not part of the printed text.
         assert_eq!(parse_claim(true, "\"rint\"").unwrap().check_trace(&TRACE, &[]), Finding::Holds(Vec::new()));
         assert_eq!(parse_claim(true, "\"SET5\"").unwrap().check_trace(&TRACE, &[]), Finding::Holds(Vec::new()));

@@ -3,7 +3,7 @@
 //! assignment has no equivalent for, is rejected with a reason.
 
 use raft_lab::http::xml_rpc::Value;
-use raft_lab::play::{Instruction, Members, Messages, network};
+use raft_lab::play::{Instruction, Members, MessageSelection, network};
 use raft_lab::types::{Command, NodeId};
 
 use super::claims::StudentClaim;
@@ -28,7 +28,7 @@ impl World {
     pub fn execute(&mut self, instruction: &Instruction<StudentClaim>) -> Result<(), StoryError> {
         match instruction {
             // Narration, quiz questions and assertions do not affect the nodes.
-            Instruction::Words(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
+            Instruction::Comment(_) | Instruction::Question(..) | Instruction::Claim(_) => {}
 
             // `lab 3` starts a cluster of three nodes.
             Instruction::Lab { size: 3, pre_vote: None, bug: None } => self.start(&ALL_NODES)?,
@@ -157,7 +157,7 @@ impl World {
     }
 
     /// Removes and returns the selected in-flight messages: all on a link (`1->2`), or one by its position (`1->2.3`).
-    fn take_messages(&mut self, selector: &Messages) -> Result<Vec<InFlightMessage>, StoryError> {
+    fn take_messages(&mut self, selector: &MessageSelection) -> Result<Vec<InFlightMessage>, StoryError> {
         let (links, position) = selector;
         network::take(&mut self.in_flight, links, *position).map_err(StoryError::InvalidLine)
     }

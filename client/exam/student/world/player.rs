@@ -6,8 +6,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_lab::play::network::{InFlight, MessageLog};
-use raft_lab::play::{CommandHelp, Instruction, Line, Story, read_story};
+use raft_lab::play::network::{MessageLog, MessageRecord};
+use raft_lab::play::{CommandHelp, Instruction, Line, Story, parse_story};
 use raft_lab::text::cut;
 
 use super::claims::StudentClaim;
@@ -109,7 +109,7 @@ impl StudentPlayer {
 
     /// Plays the story. If it extends the previous story, only the new lines are executed.
     pub fn run_story(&mut self, text: &str) {
-        let Story { lines, wrong: parse_error } = read_story::<StudentClaim>(text);
+        let Story { lines, error: parse_error } = parse_story::<StudentClaim>(text);
         let version = file_version(&self.world.file);
         if !self.can_continue_with(&lines, &version) {
             self.world.clear();
@@ -120,7 +120,7 @@ impl StudentPlayer {
 
         for (index, line) in lines.iter().enumerate().skip(self.executed_lines.len()) {
             let step = index + 1;
-            let Line { says: instruction, words: line_text, .. } = line;
+            let Line { instruction, text: line_text, .. } = line;
             let result = match instruction {
                 Instruction::Claim(claim) => self.check_claim(step, line, claim),
                 _ => self.execute_command(step, line),
@@ -136,7 +136,7 @@ impl StudentPlayer {
 
     /// Returns true if `lines` start with the lines that have been executed, and the nodes can go on from there.
     fn can_continue_with(&self, lines: &[Line<StudentClaim>], version: &str) -> bool {
-        let first_lines = lines.iter().take(self.executed_lines.len()).map(|line| &line.words);
+        let first_lines = lines.iter().take(self.executed_lines.len()).map(|line| &line.text);
         // Start over after an error, because the failed line may have been partly executed.
         first_lines.eq(&self.executed_lines) && version == self.version && self.results.error.is_none()
     }
@@ -175,14 +175,14 @@ impl StudentPlayer {
         if let Some(reason) = finding.failure_reason(text_at) {
             self.results.failed_claims.push(FailedClaim { step, message: line.error_message(&reason) });
         }
-        let result_line = claim_line(at, &line.words, &finding, text_at);
+        let result_line = claim_line(at, &line.text, &finding, text_at);
         self.results.trace.push((step, result_line));
         Ok(())
     }
 
     fn execute_command(&mut self, step: usize, line: &Line<StudentClaim>) -> Result<(), StoryError> {
-        let command_line = story_line(self.world.page_writer.last_line_time, &line.words);
-        match self.world.execute(&line.says) {
+        let command_line = story_line(self.world.page_writer.last_line_time, &line.text);
+        match self.world.execute(&line.instruction) {
             Ok(()) => self.collect_results(step, command_line),
             // A rejected command does not appear in the trace.
             Err(error @ StoryError::InvalidLine(_)) => return Err(error),
@@ -194,7 +194,7 @@ impl StudentPlayer {
         }
 
         // `lab` is the command that starts the cluster.
-        if matches!(line.says, Instruction::Lab { .. })
+        if matches!(line.instruction, Instruction::Lab { .. })
             && let Some(reason) = self.world.exit_reason()
         {
             return Err(StoryError::NotStarted(format!("{} does not start: {reason}", self.file_name())));
@@ -226,9 +226,9 @@ impl StudentPlayer {
 
     /// Returns one line of text for each message that is currently in flight.
     pub fn in_flight_lines(&self) -> impl Iterator<Item = String> {
-        // `gone` is the step that has delivered or dropped a message.
-        let in_flight = self.results.message_log.messages.iter().filter(|message| message.gone.is_none());
-        in_flight.map(|InFlight { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
+        // `removed_step` is the step that has delivered or dropped a message.
+        let in_flight = self.results.message_log.messages.iter().filter(|message| message.removed_step.is_none());
+        in_flight.map(|MessageRecord { from, to, text, .. }| format!("{}->{}  {text}", from.0, to.0))
     }
 }
 

@@ -13,7 +13,7 @@ use super::finding::Finding;
 use super::pattern::{OutputLine, Pattern};
 use super::{Claim, Subject};
 use crate::event::Event;
-use crate::tools::play::entries::Entries;
+use crate::tools::play::entries::EntryTracker;
 use crate::tools::play::judge;
 use crate::tools::verify::property::Property;
 use crate::types::NodeId;
@@ -24,7 +24,7 @@ impl Claim {
     pub fn check<'a>(
         &self,
         run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
-        entries: &Entries,
+        entries: &EntryTracker,
     ) -> Finding {
         let all_lines = run.map(|(index, event, text)| OutputLine { index, event, text });
         let lines = all_lines.filter(|line| self.subject.includes(line));
@@ -42,10 +42,10 @@ impl Claim {
     fn check_safety<'a>(&self, property: Property, lines: impl Iterator<Item = OutputLine<'a>>) -> Finding {
         let indexed_events = lines.filter_map(|line| line.event.map(|event| (line.index, event)));
         match judge::first_violation(property, indexed_events) {
-            Some((evidence, explanation)) if self.never => Finding::Broken(evidence, explanation),
+            Some((evidence, explanation)) if self.never => Finding::Violated(evidence, explanation),
             Some((evidence, _)) => Finding::Holds(evidence),
             None if self.never => Finding::Holds(Vec::new()),
-            None => Finding::Kept(property),
+            None => Finding::NotViolated(property),
         }
     }
 }
@@ -63,7 +63,7 @@ impl Subject {
 
 fn expect_no_match<'a>(pattern: &Pattern, mut lines: impl Iterator<Item = OutputLine<'a>>) -> Finding {
     match lines.find(|line| pattern.matches(line)) {
-        Some(forbidden_line) => Finding::Came(forbidden_line.index),
+        Some(forbidden_line) => Finding::Occurred(forbidden_line.index),
         None => Finding::Holds(Vec::new()),
     }
 }
@@ -71,7 +71,7 @@ fn expect_no_match<'a>(pattern: &Pattern, mut lines: impl Iterator<Item = Output
 fn expect_any_match<'a>(pattern: &Pattern, lines: impl Iterator<Item = OutputLine<'a>> + Clone) -> Finding {
     match lines.clone().find(|line| pattern.matches(line)) {
         Some(line) => Finding::Holds(vec![line.index]),
-        None => Finding::Missing { by: None, nearest: closest_line(pattern, lines) },
+        None => Finding::Missing { node: None, nearest: closest_line(pattern, lines) },
     }
 }
 
@@ -93,7 +93,7 @@ fn expect_match_from_each<'a>(
 
     let Some(&failed_node) = nodes_without_match.first() else { return Finding::Holds(evidence) };
     let lines_of_node = lines.filter(|line| line.node() == Some(failed_node));
-    Finding::Missing { by: Some(failed_node), nearest: closest_line(pattern, lines_of_node) }
+    Finding::Missing { node: Some(failed_node), nearest: closest_line(pattern, lines_of_node) }
 }
 
 /// Returns the index of the line that is most similar to `pattern`, or `None` if no line matches even one word. Among

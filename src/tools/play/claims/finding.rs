@@ -11,24 +11,24 @@ use crate::types::NodeId;
 pub enum Finding {
     /// The claim holds, and these lines are the evidence.
     Holds(Vec<usize>),
-    /// A `see` claim failed: node `by` (or any node or client, if `None`) has no matching line. `nearest` is the line
+    /// A `see` claim failed: node `node` (or any node or client, if `None`) has no matching line. `nearest` is the line
     /// that matches the most words of the claim.
-    Missing { by: Option<NodeId>, nearest: Option<usize> },
+    Missing { node: Option<NodeId>, nearest: Option<usize> },
     /// A `never` claim failed: the forbidden line appeared, at this index.
-    Came(usize),
+    Occurred(usize),
     /// A `see judge:` claim failed: it expects a violation, but the run kept this property.
-    Kept(Property),
+    NotViolated(Property),
     /// A `never judge:` claim failed: these lines violate the property, and the text explains how.
-    Broken(Vec<usize>, String),
+    Violated(Vec<usize>, String),
 }
 
 impl Finding {
     /// Returns the lines that decide the claim, or else the closest line.
     pub fn lines(&self) -> impl Iterator<Item = usize> {
         let lines: &[usize] = match self {
-            Finding::Holds(lines) | Finding::Broken(lines, _) => lines,
-            Finding::Came(line) | Finding::Missing { nearest: Some(line), .. } => std::slice::from_ref(line),
-            Finding::Kept(_) | Finding::Missing { nearest: None, .. } => &[],
+            Finding::Holds(lines) | Finding::Violated(lines, _) => lines,
+            Finding::Occurred(line) | Finding::Missing { nearest: Some(line), .. } => std::slice::from_ref(line),
+            Finding::NotViolated(_) | Finding::Missing { nearest: None, .. } => &[],
         };
         lines.iter().copied()
     }
@@ -37,7 +37,7 @@ impl Finding {
     pub fn failure_reason<'a>(&self, line_text: impl Fn(usize) -> &'a str) -> Option<String> {
         match self {
             Finding::Holds(_) => None,
-            Finding::Missing { by: node, nearest } => {
+            Finding::Missing { node, nearest } => {
                 let problem = match node {
                     Some(node) => format!("{node} logged no matching line"),
                     None => "no matching line".to_string(),
@@ -47,9 +47,9 @@ impl Finding {
                     None => Some(problem),
                 }
             }
-            Finding::Came(line) => Some(format!("found a matching line: {}", line_text(*line))),
-            Finding::Kept(property) => Some(format!("nothing breaks {}", property.short_name())),
-            Finding::Broken(_, reason) => Some(reason.clone()),
+            Finding::Occurred(line) => Some(format!("found a matching line: {}", line_text(*line))),
+            Finding::NotViolated(property) => Some(format!("nothing breaks {}", property.short_name())),
+            Finding::Violated(_, reason) => Some(reason.clone()),
         }
     }
 }

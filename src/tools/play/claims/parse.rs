@@ -17,7 +17,7 @@ use super::formats::{claim_keywords, validate_client_claim, validate_node_claim}
 use super::{Claim, Subject, Word};
 use crate::text::{Tokens, nearest, number, quote};
 use crate::tools::play::judge;
-use crate::tools::play::members::{Members, ReadClaim, error_text, split_words};
+use crate::tools::play::members::{Members, ParseClaim, error_text, split_words};
 use crate::types::Role;
 use crate::types::field::{parse_entry_id, parse_node_id};
 
@@ -26,9 +26,9 @@ const FILLER_WORDS: [&str; 5] = ["from", "to", "on", "for", "by"];
 /// The maximum number of words in a claim. No log line has more.
 const MAX_WORDS: usize = 20;
 
-impl ReadClaim for Claim {
+impl ParseClaim for Claim {
     /// Parses the text after the keyword `see` or `never`.
-    fn read(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Claim, String> {
+    fn parse(never: bool, text: &str, members: Members, strings: Option<&[Arc<str>]>) -> Result<Claim, String> {
         let (subject, words_text) = split_off_subject(text, members)?;
         if matches!(subject, Subject::Violation(_)) {
             return Ok(Claim { never, subject, words: Vec::new() });
@@ -50,7 +50,7 @@ fn split_off_subject(text: &str, members: Members) -> Result<(Subject, &str), St
     let subject = match names[..] {
         ["*"] => Subject::Nodes(members.all()),
         ["client"] => Subject::Client,
-        ["judge"] => Subject::Violation(judge::property(after_colon.trim())?),
+        ["judge"] => Subject::Violation(judge::parse_property(after_colon.trim())?),
         [first_name, ..] if looks_like_node(first_name) => Subject::Nodes(members.some_nodes(&names)?),
         // The colon belongs to the words, as in `COMMIT "x: y"`.
         _ => return Ok((Subject::AnyNode, text)),

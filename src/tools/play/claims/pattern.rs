@@ -16,7 +16,7 @@ use super::Word;
 use super::formats::{fits_any_topic, is_topic};
 use crate::event::{Event, EventKind};
 use crate::text::quote;
-use crate::tools::play::entries::{Entries, Sought};
+use crate::tools::play::entries::{EntryQuery, EntryTracker};
 use crate::tools::play::members::split_words;
 use crate::types::NodeId;
 
@@ -42,26 +42,26 @@ pub(super) struct Pattern<'a> {
     /// The words that narrow down the kind of line, such as `VOTE` and `granted`.
     keywords: Vec<&'a str>,
     /// Tells which log entries a line is about.
-    entries: &'a Entries,
+    entries: &'a EntryTracker,
 }
 
 struct PatternWord<'a> {
     word: &'a Word,
     /// If the word is a string, the log entries that contain it. Otherwise empty.
-    entries_with_string: Sought<'a>,
+    entries_with_string: EntryQuery<'a>,
     /// True if only node names precede the word. A term in this position refers to the term column. A later term
     /// refers to the line's message.
     is_at_term_column: bool,
 }
 
 impl<'a> Pattern<'a> {
-    pub fn new(claim_words: &'a [Word], entries: &'a Entries) -> Pattern<'a> {
+    pub fn new(claim_words: &'a [Word], entries: &'a EntryTracker) -> Pattern<'a> {
         let mut words = Vec::with_capacity(claim_words.len());
         let mut is_at_term_column = true;
         for word in claim_words {
             let entries_with_string = match word {
                 Word::Text(string) => entries.query_for(string),
-                _ => Sought::default(),
+                _ => EntryQuery::default(),
             };
             words.push(PatternWord { word, entries_with_string, is_at_term_column });
 

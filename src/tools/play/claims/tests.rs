@@ -4,16 +4,16 @@ use super::formats::{LINE_FORMATS, ValuePosition, matches_format};
 use super::*;
 use crate::event::Event;
 use crate::event::line::tests::SAMPLE;
-use crate::tools::play::members::{Members, ReadClaim, split_words};
-use crate::tools::play::{Entries, LineContent, story};
+use crate::tools::play::members::{Members, ParseClaim, split_words};
+use crate::tools::play::{EntryTracker, LineContent, story};
 
 const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 
 /// Returns the story's error, or else the reason why its last failing claim does not hold.
 fn failure(script: &str) -> Option<String> {
     let run = super::super::story(script);
-    // `wrong` is the parse or execution error.
-    run.wrong.clone().or_else(|| run.failed_claims().pop())
+    // `error` is the parse or execution error.
+    run.error.clone().or_else(|| run.failed_claims().pop())
 }
 
 #[test]
@@ -67,9 +67,9 @@ fn a_pre_vote_line_matches_only_a_vote_claim_that_says_pre_vote() {
         let line = format!("00:00:00.000 node_2 t3  FOLLOWER  VOTE       {message}");
         let event: Event = line.parse().unwrap();
         let holds = |claim_text: &str| {
-            let claim = Claim::read(false, claim_text, Members(3), None).unwrap();
+            let claim = Claim::parse(false, claim_text, Members(3), None).unwrap();
             let run = std::iter::once((0, Some(&event), line.as_str()));
-            matches!(claim.check(run, &Entries::default()), Finding::Holds(_))
+            matches!(claim.check(run, &EntryTracker::default()), Finding::Holds(_))
         };
 
         assert_eq!(holds("VOTE"), !is_pre_vote, "{line}");
@@ -167,11 +167,11 @@ fn a_string_is_found_inside_a_range_of_entries() {
     let run = story(&format!(
         "{setup}see 1: TRUNCATE \"gone\"\nsee *: t3 COMMIT \"two\"\nsee *: t3 COMMIT \"kept\"\nnever COMMIT \"lost\"\nnever COMMIT \"gone\""
     ));
-    assert_eq!((run.wrong.clone(), run.failed_claims()), (None, Vec::new()));
+    assert_eq!((run.error.clone(), run.failed_claims()), (None, Vec::new()));
     let evidence = |claim: &str| {
-        // `said` is the kind of a line. For a claim, `finding` refers to the log lines that decide it.
-        let indexes = run.lines.iter().find_map(|line| match &line.said {
-            LineContent::Claim { words, finding, .. } if words == claim => Some(finding.lines().collect::<Vec<_>>()),
+        // `content` is the kind of a line. For a claim, `finding` refers to the log lines that decide it.
+        let indexes = run.lines.iter().find_map(|line| match &line.content {
+            LineContent::Claim { text, finding, .. } if text == claim => Some(finding.lines().collect::<Vec<_>>()),
             _ => None,
         });
         run.lines[indexes.unwrap()[0]].text.clone()
@@ -193,7 +193,7 @@ fn a_claim_becomes_a_sentence_with_offset_indexes_and_terms() {
         (true, "judge: one-vote", "the run never violated \"one vote per node and term (§5.2)\""),
     ] {
         // `Members` holds the cluster size.
-        let claim = Claim::read(never, text, Members(3), None).unwrap();
+        let claim = Claim::parse(never, text, Members(3), None).unwrap();
         // Add 10 to each index and 5 to each term, as if the story had started after entry 10@5.
         assert_eq!(claim.offset_by(EntryId::new(10, 5)).to_sentence(), sentence);
     }
