@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
-use raft_lab::session::question::IdempotentRequest;
+use raft_lab::session::idempotent::IdempotentRequest;
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 

@@ -42,7 +42,7 @@ impl UnreachableNodes {
         for (node, error_kind) in failures {
             if error_kind.is_stopped() {
                 stopped.push(node);
-            } else if error_kind == NoAnswerKind::Silent {
+            } else if error_kind == NoAnswerKind::TimedOut {
                 timed_out.push(node);
             }
         }
@@ -221,7 +221,7 @@ pub fn heal_hint(options: &Options) -> String {
 /// Returns the `help:` line for an error that starting a node or removing a fault would not fix. Returns `None` for any
 /// other error.
 pub fn specific_help(error: &NoAnswer) -> Option<&'static str> {
-    if let Some(help) = error.why.help() {
+    if let Some(help) = error.kind.help() {
         Some(help)
     } else if is_other_service(error) {
         Some(WRONG_PORT_HELP)
@@ -272,11 +272,11 @@ mod tests {
         let cluster = Cluster::of_size(3).unwrap();
         let options = Options { cluster, timeout: DEFAULT_TIMEOUT, audience: Audience::Terminal };
         let unreachable =
-            UnreachableNodes::new([(NodeId(2), NoAnswerKind::Silent), (NodeId(3), NoAnswerKind::NoSuchName)]);
+            UnreachableNodes::new([(NodeId(2), NoAnswerKind::TimedOut), (NodeId(3), NoAnswerKind::NoSuchName)]);
         let help = majority_help(&options, &unreachable, &[]);
         assert!(help.contains("start node_3`. If node_2 is paused, run `docker container unpause node_2`"), "{help}");
         assert!(!help.contains("heal") && !help.contains("majority"), "{help}");
-        let help = majority_help(&options, &UnreachableNodes::new([(NodeId(2), NoAnswerKind::Silent)]), &[]);
+        let help = majority_help(&options, &UnreachableNodes::new([(NodeId(2), NoAnswerKind::TimedOut)]), &[]);
         assert!(help.contains("unpause node_2") && help.contains("heal"), "{help}");
     }
 

@@ -1,7 +1,7 @@
 //! A TCP connection to a single node, with timeouts on all operations.
 //!
 //! The protocol is text. Each [`Request`] is one line, and each line of a reply is one [`Answer`]. Every error is a
-//! [`NoAnswer`]: its field `why` is the kind of error, and `words` is the message for the user.
+//! [`NoAnswer`]: its field `kind` is the kind of error, and `message` is the message for the user.
 //!
 //! [`Connection::request`], or `send` and then `receive`, blocks until the reply arrives, and a timeout is an error.
 //! [`Connection::poll`] is for a caller that has other work too: after a timeout, the next call continues.
@@ -53,8 +53,8 @@ impl Connection {
 
         let socket = match connect(socket_addresses, deadline) {
             Ok(socket) => socket,
-            Err(error) if error.why == NoAnswerKind::Refused && is_ipv6_only_name => {
-                return Err(NoAnswer { words: format!("{error} ({IPV6_ONLY_HINT})"), ..error });
+            Err(error) if error.kind == NoAnswerKind::Refused && is_ipv6_only_name => {
+                return Err(NoAnswer { message: format!("{error} ({IPV6_ONLY_HINT})"), ..error });
             }
             Err(error) => return Err(error),
         };
@@ -80,7 +80,7 @@ impl Connection {
     pub fn receive(&mut self, timeout: Duration) -> Result<Answer, NoAnswer> {
         match self.receive_line(timeout)? {
             Some(line) => decode(line),
-            None => Err(NoAnswerKind::Silent.into()),
+            None => Err(NoAnswerKind::TimedOut.into()),
         }
     }
 
@@ -172,7 +172,7 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
         // A timeout may mean that the node's container is stopped. Docker then forwards the lookup to the host's name
         // server, which may not respond.
         let message = "name lookup timed out (stopped, disconnected, or a slow name server)";
-        return Err(NoAnswer { why: NoAnswerKind::NoSuchName, words: message.to_string() });
+        return Err(NoAnswer { kind: NoAnswerKind::NoSuchName, message: message.to_string() });
     };
     lookup_result
 }
@@ -215,7 +215,7 @@ fn most_informative_error(errors: &[NoAnswer]) -> NoAnswer {
         return local.clone();
     }
     // "Connection refused" says the most: the host is reachable, but the node is not running.
-    if let Some(refused) = errors.iter().find(|error| error.why == NoAnswerKind::Refused) {
+    if let Some(refused) = errors.iter().find(|error| error.kind == NoAnswerKind::Refused) {
         return refused.clone();
     }
 
@@ -246,12 +246,12 @@ fn decode(line: &str) -> Result<Answer, NoAnswer> {
 
 fn other_service(reply: &str) -> NoAnswer {
     let error = NoAnswer::from(NoAnswerKind::OtherService);
-    NoAnswer { words: format!("{error}: {reply}"), ..error }
+    NoAnswer { message: format!("{error}: {reply}"), ..error }
 }
 
 /// Returns true if the reply that caused the error did not come from a node.
 pub fn is_other_service(error: &NoAnswer) -> bool {
-    error.why == NoAnswerKind::OtherService
+    error.kind == NoAnswerKind::OtherService
 }
 
 /// Returns the error for a node that was not asked, because this program could not get a socket, a thread or memory.
@@ -281,7 +281,7 @@ fn classify_connect_error(error: &io::Error, address: &SocketAddr) -> NoAnswer {
 
 fn classify_error(error: &io::Error) -> NoAnswer {
     if is_timeout(error) {
-        return NoAnswerKind::Silent.into();
+        return NoAnswerKind::TimedOut.into();
     }
     if is_out_of_resources(error) {
         return local_error(&error.to_string());

@@ -170,7 +170,7 @@ pub fn check_address_count(options: &Options, results: &FaultResults) -> Option<
     // If no node has answered, asking again would only double the wait.
     let has_any_answer = results.iter().any(|(_, result)| match result {
         Ok(()) => true,
-        Err(error) => error.why == NoAnswerKind::Declined,
+        Err(error) => error.kind == NoAnswerKind::FaultRejected,
     });
     if !has_any_answer {
         return None;

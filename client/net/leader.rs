@@ -12,10 +12,10 @@ use std::collections::BTreeSet;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use raft_lab::session::endpoints::{Probe, Probed, Target};
+use raft_lab::session::endpoints::{Probe, ProbeReply, Target};
 use raft_lab::session::exchange::Exchange;
+use raft_lab::session::idempotent::IdempotentRequest;
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
-use raft_lab::session::question::IdempotentRequest;
 use raft_lab::session::route::{Route, Step};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
@@ -72,7 +72,7 @@ struct ProgressMessages {
 struct FinishedProbe {
     probe: Probe,
     /// On success, the node's status and the probe's connection, which is still open.
-    result: Result<Probed<Connection>, NoAnswer>,
+    result: Result<ProbeReply<Connection>, NoAnswer>,
 }
 
 impl ClusterConnection {
@@ -196,7 +196,7 @@ impl ClusterConnection {
         let now = self.tick();
         match received {
             Ok(Some(answer)) => {
-                let result = self.route.received(now, answer, exchange);
+                let result = self.route.on_reply(now, answer, exchange);
                 result.map_err(|rejection| Failure::Failed(explain::rejection_error(&self.route, &rejection)))
             }
             Ok(None) => {
@@ -254,14 +254,14 @@ impl ClusterConnection {
 }
 
 /// Requests the node's status. With `probe.asks_disk`, also asks how long its current disk sync has been running.
-fn run_probe(probe: &Probe) -> Result<Probed<Connection>, NoAnswer> {
+fn run_probe(probe: &Probe) -> Result<ProbeReply<Connection>, NoAnswer> {
     let (mut connection, status) = connect_with_status(&probe.address, probe.timeout())?;
     if !probe.asks_disk {
-        return Ok(Probed { connection, status, syncing: None });
+        return Ok(ProbeReply { connection, status, syncing: None });
     }
 
     match connection.request(&Request::Disk, probe.timeout())? {
-        Answer::Disk { syncing } => Ok(Probed { connection, status, syncing: Some(syncing) }),
+        Answer::Disk { syncing } => Ok(ProbeReply { connection, status, syncing: Some(syncing) }),
         other => Err(NoAnswer::from(&other)),
     }
 }

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
+use raft_lab::session::idempotent::{self, IdempotentRequest, item_text};
 use raft_lab::session::no_answer::NoAnswer;
-use raft_lab::session::question::{self, IdempotentRequest, item_text};
 use raft_lab::text::quote;
 use raft_lab::types::{LOG_KEY, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
@@ -106,8 +106,8 @@ impl ResponsePage {
     }
 }
 
-impl From<question::Page> for ResponsePage {
-    fn from(page: question::Page) -> ResponsePage {
+impl From<idempotent::Page> for ResponsePage {
+    fn from(page: idempotent::Page) -> ResponsePage {
         ResponsePage::new(page.items, page.end)
     }
 }
@@ -137,8 +137,8 @@ impl PageReader {
     /// Creates a reader that reads from the leader, unless the arguments contain `--stale` or `--node`.
     pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
         let target = match selected_node(options, arguments)? {
-            Some(node) => Target::One(node),
-            None if arguments.has("--stale") => Target::Anybody,
+            Some(node) => Target::Node(node),
+            None if arguments.has("--stale") => Target::AnyNode,
             None => Target::Leader,
         };
         Ok(PageReader::with_target(options, target))
@@ -150,7 +150,7 @@ impl PageReader {
         let mut connection = ClusterConnection::new(options, target);
         if reads_local_copy && options.audience == Audience::Http {
             // An HTTP client gets the error of a local read immediately.
-            connection.route.retries = false;
+            connection.route.keeps_searching = false;
         }
 
         let can_suggest_stale = !reads_local_copy && options.audience == Audience::Terminal;
@@ -160,7 +160,7 @@ impl PageReader {
 
     /// Returns which nodes may serve the reads.
     pub fn target(&self) -> Target {
-        self.connection.route.whom
+        self.connection.route.target
     }
 
     /// Prepares for `log --follow`: allows each page to come from a different node.
@@ -175,7 +175,7 @@ impl PageReader {
 
     /// If any node may serve the reads, switches to the node with the most recent local copy.
     pub fn prefer_newest_copy(&mut self) {
-        if self.target() == Target::Anybody {
+        if self.target() == Target::AnyNode {
             self.connection.route.prefer_freshest();
         }
     }
@@ -185,7 +185,7 @@ impl PageReader {
 impl PageReader {
     /// Reads one page, retrying until it succeeds or times out.
     pub fn read_page(&mut self, request: &Request) -> Result<ResponsePage, Failure> {
-        let mut exchange = if self.connection.route.retries {
+        let mut exchange = if self.connection.route.keeps_searching {
             IdempotentRequest::page(request.clone())
         } else {
             // Without retries, the error "not ready" is returned as the last line of the page.
@@ -203,7 +203,7 @@ impl PageReader {
         let outcome = result.map_err(|failure| self.add_hint(failure))?;
         self.connection.restart_timeout();
 
-        if self.target() == Target::Anybody && !self.is_follow_mode {
+        if self.target() == Target::AnyNode && !self.is_follow_mode {
             self.stay_with_connected_node();
         }
         Ok(outcome)
@@ -219,13 +219,13 @@ impl PageReader {
     /// Sends all further requests to the connected node. Otherwise the next page could come from an older copy.
     fn stay_with_connected_node(&mut self) {
         if let Some(status) = self.cached_status() {
-            self.connection.route.whom = Target::One(status.node);
+            self.connection.route.target = Target::Node(status.node);
         }
     }
 
     /// Converts the page that an exchange has returned to a [`ResponsePage`]. For a local read, also prints the source
     /// node and its lag to standard error.
-    pub fn convert_and_report_source(&mut self, page: question::Page) -> ResponsePage {
+    pub fn convert_and_report_source(&mut self, page: idempotent::Page) -> ResponsePage {
         if self.reads_local_copy && self.connection.options.audience == Audience::Terminal {
             self.report_source_if_new(&page);
         }
@@ -233,7 +233,7 @@ impl PageReader {
     }
 
     /// Reports the source of the first page. Reports it again only when a different node returns items.
-    fn report_source_if_new(&mut self, page: &question::Page) {
+    fn report_source_if_new(&mut self, page: &idempotent::Page) {
         let Some(status) = self.cached_status() else { return };
         let is_new_source = match self.reported_node {
             None => true,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::Changes;
-use raft_lab::session::endpoints::{Probed, Target};
+use raft_lab::session::endpoints::{ProbeReply, Target};
 use raft_lab::session::route::{Route, Step};
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::wire::client::{Answer, Request};
@@ -49,7 +49,7 @@ fn error_of_append(first_reply: Option<&str>, later_reply: Option<&str>) -> Stri
                     None => SILENT,
                 };
                 if let Some(line) = reply {
-                    route.received(now, Answer::decode(line).unwrap(), &mut changes).unwrap();
+                    route.on_reply(now, Answer::decode(line).unwrap(), &mut changes).unwrap();
                 } else {
                     now += limit;
                 }
@@ -65,10 +65,10 @@ fn error_of_append(first_reply: Option<&str>, later_reply: Option<&str>) -> Stri
     error
 }
 
-fn probed_leader(address: &str) -> Probed<Connection> {
+fn probed_leader(address: &str) -> ProbeReply<Connection> {
     let Ok(Answer::Status(status)) = Answer::decode(LEADER_STATUS) else { panic!("{LEADER_STATUS}") };
     let connection = Connection::open(address, Duration::from_secs(30)).unwrap();
-    Probed { connection, status: *status, syncing: None }
+    ProbeReply { connection, status: *status, syncing: None }
 }
 
 #[test]

@@ -15,7 +15,7 @@ use raft_lab::session::change::Change;
 use raft_lab::session::changes::{Changes, CommittedChange, Outcome};
 use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
-use raft_lab::session::question::IdempotentRequest;
+use raft_lab::session::idempotent::IdempotentRequest;
 use raft_lab::text::{MAX_NUMBER, number};
 use raft_lab::types::field::parse_client_id;
 use raft_lab::types::{ClientId, EntryId, Index, Session};
@@ -64,7 +64,7 @@ impl Writer {
     /// Creates a writer that sends to the leader, or only to node N if the arguments contain `--node N`.
     pub fn from_arguments(options: &Options, arguments: &Arguments) -> Result<Writer, Failure> {
         let target = match selected_node(options, arguments)? {
-            Some(node) => Target::OneAsLeader(node),
+            Some(node) => Target::NodeAsLeader(node),
             None => Target::Leader,
         };
         Ok(Writer::new(options, target))
@@ -207,12 +207,12 @@ impl Writer {
 
     /// Returns a second connection with the same target (`route.whom`), for reads.
     pub fn new_connection(&self) -> ClusterConnection {
-        ClusterConnection::new(&self.connection.options, self.connection.route.whom)
+        ClusterConnection::new(&self.connection.options, self.connection.route.target)
     }
 
     /// Returns true if this writer has the given target and the timeout in `options`.
     pub fn is_configured_for(&self, options: &Options, target: Target) -> bool {
-        self.connection.route.whom == target && self.connection.options.timeout == options.timeout
+        self.connection.route.target == target && self.connection.options.timeout == options.timeout
     }
 
     /// Makes writes time out at `deadline` at the latest. `None` leaves only the usual timeout.

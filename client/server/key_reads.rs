@@ -181,7 +181,7 @@ fn with_source_headers(response: Response, node_name: &str, freshness: Freshness
 
 fn failed_read_response(target: Target, failure: &Failure) -> Response {
     match target {
-        Target::One(node) => node_down_response(node, failure.message()),
+        Target::Node(node) => node_down_response(node, failure.message()),
         _ => failed_linearizable_read_response(failure.message()),
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::CommittedChange;
-use raft_lab::session::question::{IdempotentRequest, Page, item_text};
+use raft_lab::session::idempotent::{IdempotentRequest, Page, item_text};
 use raft_lab::text::{quote, shorten};
 use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};

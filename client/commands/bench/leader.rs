@@ -7,8 +7,8 @@
 use std::time::{Duration, Instant};
 
 use raft_lab::session::endpoints::Target;
+use raft_lab::session::idempotent::IdempotentRequest;
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
-use raft_lab::session::question::IdempotentRequest;
 use raft_lab::types::MAX_NUMBER;
 use raft_lab::wire::client::Request;
 
@@ -96,11 +96,11 @@ impl LeaderSearch {
 
 /// Describes a failed search briefly, so that the benchmark report can count identical errors together.
 fn short_error(connection: &ClusterConnection, failure: &Failure) -> NoAnswer {
-    // An endpoint is the address of one node. `Crowded` means that the node has reached its connection limit. Prefer
+    // An endpoint is the address of one node. `TooManyConnections` means that the node has reached its connection limit. Prefer
     // that error, which is more specific.
     for endpoint in &connection.route.endpoints().all {
         if let Some(problem) = &endpoint.problem
-            && problem.why == NoAnswerKind::Crowded
+            && problem.kind == NoAnswerKind::TooManyConnections
         {
             return problem.clone();
         }

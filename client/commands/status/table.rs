@@ -81,9 +81,9 @@ fn has_snapshot(status: &NodeStatus) -> bool {
 /// Returns the row of a node that has not answered. Its state takes the place of the role, and the error message is in
 /// the last column.
 fn error_row(node: NodeId, error: &NoAnswer) -> Row {
-    let state = match error.why {
+    let state = match error.kind {
         // The node has reached its connection limit.
-        NoAnswerKind::Crowded => "busy",
+        NoAnswerKind::TooManyConnections => "busy",
         NoAnswerKind::Refused => "down",
         _ => "unreachable",
     };

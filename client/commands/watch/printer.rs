@@ -99,7 +99,7 @@ impl Printer {
             match change {
                 FeedItem::Disconnected { node, error, .. } => {
                     self.lost_nodes.insert(node);
-                    let subject = if error.why == NoAnswerKind::Closed { "it " } else { "" };
+                    let subject = if error.kind == NoAnswerKind::Closed { "it " } else { "" };
                     notices += &format!("-- lost contact with {node}: {subject}{error}\n");
                 }
                 FeedItem::Missed { node, count } => notices += &format!("-- {}\n", feed::missed_notice(node, count)),

@@ -256,7 +256,7 @@ impl Watcher {
         let mut backlog = Vec::new();
         for _ in 0..line_count {
             let Some(line) = connection.receive_line(timeout)? else {
-                return Err(NoAnswer::from(NoAnswerKind::Silent));
+                return Err(NoAnswer::from(NoAnswerKind::TimedOut));
             };
             backlog.push(line.to_string());
         }

@@ -1,8 +1,8 @@
 //! Finds out why each address of the cluster has not served a request. The messages for the user are built from this.
 //!
 //! The information comes from the request's [`Route`]. A route requests the status at each address (an [`Endpoint`]),
-//! records the results, and keeps a connection to the one node that it selects for the request. Its field `whom` says
-//! which nodes may be selected. A problem is a [`NoAnswer`]: a kind (`why`) and a message (`words`).
+//! records the results, and keeps a connection to the one node that it selects for the request. Its field `target` says
+//! which nodes may be selected. A problem is a [`NoAnswer`]: a kind (`kind`) and a message (`message`).
 
 use raft_lab::session::endpoints::{Endpoint, Target};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
@@ -33,7 +33,7 @@ pub fn unanswered_endpoints<'a>(route: &Route<Connection>, cluster: &'a Cluster)
         }
 
         let node = if are_ids_known { Some(listed_id) } else { None };
-        let error_kind = endpoint_problem(route, endpoint).why;
+        let error_kind = endpoint_problem(route, endpoint).kind;
         unanswered.push(UnansweredEndpoint { node, address, error_kind });
     }
     unanswered
@@ -71,7 +71,7 @@ fn problem_without_disk_note(route: &Route<Connection>, endpoint: &Endpoint<Conn
     // The client is still waiting for this node. If the request needs a leader and this is one, it may lack a majority.
     let is_reply_pending = is_connected(route, endpoint) && !route.is_busy_leader(endpoint);
     if is_reply_pending {
-        let kind = if route.waits_for_leader() { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
+        let kind = if route.waits_for_leader() { NoAnswerKind::Unconfirmed } else { NoAnswerKind::TimedOut };
         return kind.into();
     }
 
@@ -81,7 +81,7 @@ fn problem_without_disk_note(route: &Route<Connection>, endpoint: &Endpoint<Conn
     } else if let Some(status) = endpoint.status() {
         format!("is a {} in term {}", status.role, status.term).into()
     } else {
-        NoAnswerKind::Silent.into()
+        NoAnswerKind::TimedOut.into()
     }
 }
 
@@ -93,35 +93,35 @@ fn add_slow_disk_note(
     endpoint: &Endpoint<Connection>,
     slow_node: NodeId,
 ) -> NoAnswer {
-    let is_unconfirmed = problem.why == NoAnswerKind::Unconfirmed;
-    let mut message = problem.words;
+    let is_unconfirmed = problem.kind == NoAnswerKind::Unconfirmed;
+    let mut message = problem.message;
     if is_unconfirmed {
         // The usual message goes on to suggest a lost majority as the cause. Here the likely cause is the disk.
         message = "is the leader, but has not confirmed the request".to_string();
     }
 
-    if route.is_slow(endpoint) {
+    if route.has_slow_disk(endpoint) {
         let seconds = endpoint.longest_sync.as_secs_f64();
         message += &format!("; slow disk: a sync took at least {seconds:.1} s");
     } else if is_unconfirmed {
         message += &format!("; it may be waiting for the disk of {slow_node}");
     }
 
-    NoAnswer { why: problem.why, words: message }
+    NoAnswer { kind: problem.kind, message }
 }
 
 /// Returns true if any node may serve the request, but the route avoids this one, because its log conflicts with the
 /// leader's.
 fn is_skipped_for_conflicting_log(route: &Route<Connection>, endpoint: &Endpoint<Connection>) -> bool {
     let has_conflicting_log = endpoint.status().is_some_and(|status| status.has_conflicting_log());
-    route.whom == Target::Anybody && has_conflicting_log
+    route.target == Target::AnyNode && has_conflicting_log
 }
 
 /// Returns the endpoints that could serve the request.
 pub fn relevant_endpoints(route: &Route<Connection>) -> Vec<&Endpoint<Connection>> {
-    match route.whom {
-        Target::One(node) | Target::OneAsLeader(node) => route.endpoints().possible_endpoints(node),
-        Target::Leader | Target::Anybody => route.endpoints().all.iter().collect(),
+    match route.target {
+        Target::Node(node) | Target::NodeAsLeader(node) => route.endpoints().possible_endpoints(node),
+        Target::Leader | Target::AnyNode => route.endpoints().all.iter().collect(),
     }
 }
 
@@ -147,7 +147,7 @@ pub fn is_unconfirmed_by_leader(route: &Route<Connection>) -> bool {
 
     // The client may have given up on such a leader, and closed the connection. The problem is still recorded.
     let endpoints = &route.endpoints().all;
-    endpoints.iter().any(|endpoint| endpoint_problem(route, endpoint).why == NoAnswerKind::Unconfirmed)
+    endpoints.iter().any(|endpoint| endpoint_problem(route, endpoint).kind == NoAnswerKind::Unconfirmed)
 }
 
 /// Returns a label such as `node_2 at 127.0.0.1:26002`, or only the address if the node id is unknown.

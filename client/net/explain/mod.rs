@@ -29,11 +29,11 @@ pub fn wait_reason(route: &Route<Connection>, cluster: &Cluster) -> String {
     }
 
     let stopped_nodes = names_of_stopped_nodes(route, cluster);
-    let reason = match route.whom {
-        Target::Anybody if has_unready_node(route) => "no node is ready yet",
-        Target::One(_) if has_unready_node(route) => "the node is not ready yet",
-        Target::Anybody | Target::One(_) => "no answer yet",
-        Target::Leader | Target::OneAsLeader(_) => reason_to_wait_for_leader(route, &stopped_nodes),
+    let reason = match route.target {
+        Target::AnyNode if has_unready_node(route) => "no node is ready yet",
+        Target::Node(_) if has_unready_node(route) => "the node is not ready yet",
+        Target::AnyNode | Target::Node(_) => "no answer yet",
+        Target::Leader | Target::NodeAsLeader(_) => reason_to_wait_for_leader(route, &stopped_nodes),
     };
 
     if let Some(address) = address_of_other_service(route) {

@@ -42,8 +42,8 @@ pub fn timeout_error(route: &Route<Connection>, options: &Options) -> TimeoutErr
     }
 
     // `route.whom` says which nodes may serve the request.
-    if let Target::One(node) = route.whom
-        && !route.retries
+    if let Target::Node(node) = route.target
+        && !route.keeps_searching
     {
         return single_attempt_error(route, node, options);
     }
@@ -72,19 +72,19 @@ fn describe_outcome(route: &Route<Connection>) -> String {
         return "the request was not completed".to_string();
     }
 
-    match route.whom {
-        Target::Anybody if has_unready_node(route) => "no node was ready".to_string(),
-        Target::Anybody => "no node answered".to_string(),
+    match route.target {
+        Target::AnyNode if has_unready_node(route) => "no node was ready".to_string(),
+        Target::AnyNode => "no node answered".to_string(),
 
-        Target::One(node) if has_unready_node(route) => format!("{node} was not ready"),
-        Target::One(node) => format!("{node} did not answer"),
+        Target::Node(node) if has_unready_node(route) => format!("{node} was not ready"),
+        Target::Node(node) => format!("{node} did not answer"),
 
-        Target::Leader | Target::OneAsLeader(_) if is_leader_busy(route) => {
+        Target::Leader | Target::NodeAsLeader(_) if is_leader_busy(route) => {
             "the leader is busy, and did not accept the request".to_string()
         }
         Target::Leader if is_unconfirmed_by_leader(route) => "the leader did not answer".to_string(),
         Target::Leader => "no leader was found".to_string(),
-        Target::OneAsLeader(node) => format!("{node} did not complete the request"),
+        Target::NodeAsLeader(node) => format!("{node} did not complete the request"),
     }
 }
 
@@ -130,9 +130,9 @@ fn usual_help(route: &Route<Connection>, options: &Options) -> String {
     let statuses: Vec<&NodeStatus> = route.endpoints().all.iter().filter_map(Endpoint::status).collect();
 
     // A running node could not serve the request: it was busy or not ready, or its log conflicts with the leader's.
-    let was_node_unable = match route.whom {
-        Target::Anybody | Target::One(_) => has_unready_node(route),
-        Target::Leader | Target::OneAsLeader(_) => is_leader_busy(route),
+    let was_node_unable = match route.target {
+        Target::AnyNode | Target::Node(_) => has_unready_node(route),
+        Target::Leader | Target::NodeAsLeader(_) => is_leader_busy(route),
     };
     if was_node_unable {
         if unreachable.has_running_majority(options.cluster.size() as usize) {
@@ -141,11 +141,11 @@ fn usual_help(route: &Route<Connection>, options: &Options) -> String {
         return majority_help(options, &unreachable, &statuses);
     }
 
-    match route.whom {
+    match route.target {
         Target::Leader => majority_help(options, &unreachable, &statuses),
-        Target::Anybody => help_for_silent_cluster(route, options),
-        Target::One(node) => help_for_silent_node(route, node, options),
-        Target::OneAsLeader(_) => help_for_selected_leader(options),
+        Target::AnyNode => help_for_silent_cluster(route, options),
+        Target::Node(node) => help_for_silent_node(route, node, options),
+        Target::NodeAsLeader(_) => help_for_selected_leader(options),
     }
 }
 
@@ -212,5 +212,5 @@ fn single_attempt_error(route: &Route<Connection>, node: NodeId, options: &Optio
     if !is_at_listed_address {
         problem = problem.prepend_address(&endpoint.address);
     }
-    TimeoutError { outcome, message: problem.words }
+    TimeoutError { outcome, message: problem.message }
 }

@@ -22,12 +22,12 @@ pub fn describe_endpoints(route: &Route<Connection>) -> Vec<String> {
     let mut findings = Vec::new();
     for endpoint in &route.endpoints().all {
         let problem = endpoint_problem(route, endpoint);
-        let is_silent = endpoint.status().is_none() && problem.why != NoAnswerKind::OtherCluster;
+        let is_silent = endpoint.status().is_none() && problem.kind != NoAnswerKind::OtherCluster;
         let finding = match (endpoint.cluster, is_silent) {
             (Some(id), false) => format!("has cluster ID {id}"),
             (Some(id), true) => format!("{problem}; had cluster ID {id}"),
             (None, false) => "has no cluster ID yet".to_string(),
-            (None, true) => problem.words,
+            (None, true) => problem.message,
         };
         findings.push(format!("{}: {finding}", endpoint.address));
     }

@@ -78,7 +78,7 @@ fn compose_cluster(size: u64) -> Result<Cluster, Failure> {
 }
 
 fn has_unresolved_name(polled: &PolledNode) -> bool {
-    matches!(&polled.status, Err(error) if error.why == NoAnswerKind::NoSuchName)
+    matches!(&polled.status, Err(error) if error.kind == NoAnswerKind::NoSuchName)
 }
 
 /// Discovers a cluster started by `client cluster`, whose node 1 listens on `first_port`. The ports above `first_port`

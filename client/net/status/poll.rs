@@ -237,7 +237,7 @@ fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: &S
     PolledNode {
         node: listed_id,
         address: address.to_string(),
-        status: Err(NoAnswerKind::Silent.into()),
+        status: Err(NoAnswerKind::TimedOut.into()),
         faults: None,
         connection: None,
         may_need_more_time: true,
@@ -291,6 +291,6 @@ pub fn statuses_of<'a>(nodes: impl IntoIterator<Item = &'a PolledNode>) -> impl 
 pub fn node_failures(nodes: &[PolledNode]) -> impl Iterator<Item = (NodeId, NoAnswerKind)> {
     nodes.iter().filter_map(|polled| match &polled.status {
         Ok(_) => None,
-        Err(error) => Some((polled.node, error.why)),
+        Err(error) => Some((polled.node, error.kind)),
     })
 }

@@ -334,7 +334,7 @@ impl Harness {
             let Err(error) = result else { continue };
 
             let mut message = format!("{node}: {error}");
-            if error.why.is_stopped() {
+            if error.kind.is_stopped() {
                 let how_to_start = self.options.runner().start_hint(&[node]);
                 message.push_str(&format!("; help: {how_to_start}"));
             }

@@ -56,7 +56,7 @@ pub struct Changes {
     last_committed: Option<CommittedEntry>,
     has_lost_writes: bool,
 
-    // The state of the current connection, which `reconnected` resets.
+    // The state of the current connection, which `on_reconnect` resets.
     /// The number of unanswered requests: either the request for a session, or the first so many of `pending`.
     in_flight: usize,
     /// The running check whether the cluster still has `last_committed`. No change is sent until it has passed.
@@ -156,7 +156,7 @@ impl Changes {
 impl Exchange for Changes {
     type Outcome = Outcome;
 
-    fn reconnected(&mut self) {
+    fn on_reconnect(&mut self) {
         self.in_flight = 0;
         self.loss_check = None;
 
@@ -169,9 +169,9 @@ impl Exchange for Changes {
     }
 
     /// Returns the requests to send next, and marks them as sent.
-    fn unsent(&mut self) -> Vec<Request> {
+    fn take_requests(&mut self) -> Vec<Request> {
         if let Some(loss_check) = &mut self.loss_check {
-            return loss_check.unsent();
+            return loss_check.take_requests();
         }
 
         match self.session {
@@ -181,14 +181,14 @@ impl Exchange for Changes {
     }
 
     /// Handles one line of a reply. The result says whether to finish, read more, or retry.
-    fn heard(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
+    fn on_reply(&mut self, answer: Answer) -> ReplyProgress<Outcome> {
         let expects_reply = self.in_flight > 0 || self.loss_check.is_some();
         if !expects_reply || self.pending.is_empty() {
             return ReplyProgress::Retry("sent more answers than expected".to_string());
         }
 
         if let Some(loss_check) = &mut self.loss_check {
-            let progress = loss_check.heard(answer);
+            let progress = loss_check.on_reply(answer);
             progress.and_then(|is_lost| self.on_loss_check_done(is_lost))
         } else if self.session.is_none() {
             self.on_session_reply(answer)
@@ -204,7 +204,7 @@ impl Exchange for Changes {
     }
 }
 
-// The steps of `unsent`.
+// The steps of `take_requests`.
 impl Changes {
     /// Returns the request that opens a session, unless it is already in flight.
     fn request_session(&mut self) -> Vec<Request> {
@@ -230,7 +230,7 @@ impl Changes {
     }
 }
 
-// The steps of `heard`, which has checked that `pending` is not empty.
+// The steps of `on_reply`, which has checked that `pending` is not empty.
 impl Changes {
     fn on_loss_check_done(&mut self, is_lost: bool) -> ReplyProgress<Outcome> {
         if is_lost {

@@ -9,7 +9,7 @@
 //!
 //! 1. A new request starts: `forget_problems` and `forget_probes`.
 //! 2. The client *searches* for a node: `start_probe` and `record_probe_result`, until `selection.rs` selects one.
-//! 3. It sends the request on the connection of that node's probe: `take_probed`, and `forget_probes` for the others.
+//! 3. It sends the request on the connection of that node's probe: `take_probe_reply`, and `forget_probes` for the others.
 //!    If the reply is late, it probes again.
 //! 4. If the node does not serve the request, the client notes why in the [`Endpoint`], and returns to step 2.
 
@@ -19,7 +19,7 @@ use std::time::Duration;
 use super::no_answer::{NoAnswer, NoAnswerKind};
 use super::probe::ProbeSchedule;
 pub use super::probe::next_attempt_timeout;
-pub use super::probe::{PROBE_TIMEOUT, Probe, Probed};
+pub use super::probe::{PROBE_TIMEOUT, Probe, ProbeReply};
 use crate::settings::cluster::Cluster;
 use crate::types::{ClusterId, MAX_CLUSTER_SIZE, NodeId, Term};
 use crate::wire::client::NodeStatus;
@@ -30,16 +30,16 @@ pub enum Target {
     Leader,
     /// Any node whose log does not conflict with the leader's. Used for a *local read*, which a node serves from its
     /// own copy of the data. By default, the client prefers the node that is listed first.
-    Anybody,
+    AnyNode,
     /// This node, whatever its role.
-    One(NodeId),
+    Node(NodeId),
     /// This node, which must be the leader. Used for writes.
-    OneAsLeader(NodeId),
+    NodeAsLeader(NodeId),
 }
 
 impl Target {
     pub(super) fn needs_leader(self) -> bool {
-        matches!(self, Target::Leader | Target::OneAsLeader(_))
+        matches!(self, Target::Leader | Target::NodeAsLeader(_))
     }
 }
 
@@ -85,7 +85,7 @@ enum ProbeResult<C> {
     /// No result has arrived yet, or it has been discarded.
     Unknown,
     Failed,
-    Succeeded(Box<Probed<C>>),
+    Succeeded(Box<ProbeReply<C>>),
 }
 
 impl<C> Endpoint<C> {
@@ -107,16 +107,16 @@ impl<C> Endpoint<C> {
     }
 
     /// Returns the result of the latest probe, if that succeeded.
-    pub(super) fn probed(&self) -> Option<&Probed<C>> {
+    pub(super) fn probe_reply(&self) -> Option<&ProbeReply<C>> {
         match &self.latest_probe {
-            ProbeResult::Succeeded(probed) => Some(probed),
+            ProbeResult::Succeeded(probe_reply) => Some(probe_reply),
             ProbeResult::Unknown | ProbeResult::Failed => None,
         }
     }
 
     /// Returns the status from the latest probe, if that succeeded.
     pub fn status(&self) -> Option<&NodeStatus> {
-        self.probed().map(|probed| &probed.status)
+        self.probe_reply().map(|probe_reply| &probe_reply.status)
     }
 
     /// Returns the reason from the node's last "not ready" reply to the current request. A failed probe clears it.
@@ -134,9 +134,10 @@ impl<C> Endpoint<C> {
     }
 
     /// Returns whether the node has failed the latest probe. A node that has merely reached its connection limit
-    /// (`Crowded`) is not down.
+    /// (`TooManyConnections`) is not down.
     fn is_down(&self) -> bool {
-        let is_at_connection_limit = self.problem.as_ref().is_some_and(|problem| problem.why == NoAnswerKind::Crowded);
+        let is_at_connection_limit =
+            self.problem.as_ref().is_some_and(|problem| problem.kind == NoAnswerKind::TooManyConnections);
         self.has_failed() && !is_at_connection_limit
     }
 
@@ -145,15 +146,15 @@ impl<C> Endpoint<C> {
         self.is_busy_leader = false;
     }
 
-    fn record_success(&mut self, probed: Probed<C>) {
-        let NodeStatus { node, cluster, leader, role, term, .. } = probed.status;
+    fn record_success(&mut self, probe_reply: ProbeReply<C>) {
+        let NodeStatus { node, cluster, leader, role, term, .. } = probe_reply.status;
         self.node = Some(node);
         self.cluster = cluster;
         self.last_known_cluster = cluster.or(self.last_known_cluster);
 
         // The node has answered the probe, but it cannot serve a request that needs the leader. If that request times
         // out, the user sees this text.
-        if !probed.status.leads() {
+        if !probe_reply.status.leads() {
             let problem = match leader {
                 Some(leader) => format!("says that {leader} is the leader"),
                 None => format!("is a {role} in term {term}, with no known leader"),
@@ -161,11 +162,11 @@ impl<C> Endpoint<C> {
             self.set_problem(problem.into());
         }
 
-        if let Some(sync_time) = probed.syncing {
+        if let Some(sync_time) = probe_reply.syncing {
             self.longest_sync = self.longest_sync.max(sync_time);
         }
 
-        self.latest_probe = ProbeResult::Succeeded(Box::new(probed));
+        self.latest_probe = ProbeResult::Succeeded(Box::new(probe_reply));
     }
 
     pub(super) fn record_failure(&mut self, error: NoAnswer) {
@@ -195,7 +196,7 @@ pub struct Endpoints<C> {
     /// The number of nodes in the cluster, as last reported by a node. The user's list may be shorter.
     pub(super) cluster_size: u64,
     last_probe_id: u64,
-    /// If set, [`Target::Anybody`] selects the node that has applied the most entries.
+    /// If set, [`Target::AnyNode`] selects the node that has applied the most entries.
     pub(super) prefers_freshest: bool,
 }
 
@@ -238,7 +239,7 @@ impl<C> Endpoints<C> {
         &mut self,
         now: Duration,
         probe: &Probe,
-        result: Result<Probed<C>, NoAnswer>,
+        result: Result<ProbeReply<C>, NoAnswer>,
     ) -> Option<usize> {
         let endpoint = self.all.get_mut(probe.endpoint)?;
 
@@ -252,10 +253,10 @@ impl<C> Endpoints<C> {
 
         endpoint.probe_schedule.record_end(now, probe);
         match result {
-            Ok(probed) => {
-                self.cluster_size = probed.status.size;
+            Ok(probe_reply) => {
+                self.cluster_size = probe_reply.status.size;
                 let old_cluster = endpoint.last_known_cluster;
-                endpoint.record_success(probed);
+                endpoint.record_success(probe_reply);
                 if old_cluster != endpoint.last_known_cluster {
                     self.forget_replaced_cluster(old_cluster);
                 }
@@ -276,10 +277,10 @@ impl<C> Endpoints<C> {
     }
 
     /// Removes the probe result of the endpoint at `index`. If the probe succeeded, returns it with its connection.
-    pub(super) fn take_probed(&mut self, index: usize) -> Option<Probed<C>> {
+    pub(super) fn take_probe_reply(&mut self, index: usize) -> Option<ProbeReply<C>> {
         let result = std::mem::replace(&mut self.all[index].latest_probe, ProbeResult::Unknown);
         match result {
-            ProbeResult::Succeeded(probed) => Some(*probed),
+            ProbeResult::Succeeded(probe_reply) => Some(*probe_reply),
             ProbeResult::Unknown | ProbeResult::Failed => None,
         }
     }

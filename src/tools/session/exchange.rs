@@ -1,7 +1,7 @@
 //! The interface between a client operation (an [`Exchange`]), such as a read or a series of writes, and the
 //! [`Route`](super::route::Route), which selects the node to talk to.
 //!
-//! The route calls `reconnected` once it has a connection, `unsent` to get the requests to send, and `heard` for each
+//! The route calls `on_reconnect` once it has a connection, `take_requests` to get the requests to send, and `on_reply` for each
 //! line of a reply. Such a line is an [`Answer`], for example `ok 2@1` or `redirect node_1 node_1:1234`.
 
 use crate::wire::client::{Answer, ErrorCode, Request};
@@ -11,20 +11,20 @@ pub trait Exchange {
     type Outcome;
 
     /// Called for each new connection. All unanswered requests must be sent again.
-    fn reconnected(&mut self);
+    fn on_reconnect(&mut self);
 
     /// Returns the requests not yet sent on the current connection, and marks them as sent. So the caller must send
     /// them: a second call does not return them again.
-    fn unsent(&mut self) -> Vec<Request>;
+    fn take_requests(&mut self) -> Vec<Request>;
 
     /// Advances the operation by one line of a reply. Call it once for each line, in order.
-    fn heard(&mut self, answer: Answer) -> ReplyProgress<Self::Outcome>;
+    fn on_reply(&mut self, answer: Answer) -> ReplyProgress<Self::Outcome>;
 
     /// Returns whether a write that was already sent may still be committed, even if the client exits now.
     fn may_be_committed(&self) -> bool;
 }
 
-/// The result of [`Exchange::heard`]: the state of the operation after one line of a reply.
+/// The result of [`Exchange::on_reply`]: the state of the operation after one line of a reply.
 pub enum ReplyProgress<T> {
     /// The reply is complete, with this outcome.
     Done(T),

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::probe::Probed;
+use super::probe::ProbeReply;
 use crate::types::Index;
 use crate::wire::client::NodeStatus;
 
@@ -44,12 +44,12 @@ pub(super) struct Link<C> {
 
 impl<C> Link<C> {
     /// Reuses the connection of a successful probe.
-    pub(super) fn new(endpoint_index: usize, probed: Probed<C>) -> Link<C> {
+    pub(super) fn new(endpoint_index: usize, probe_reply: ProbeReply<C>) -> Link<C> {
         Link {
-            connection: probed.connection,
+            connection: probe_reply.connection,
             endpoint_index,
-            last_index_when_healthy: probed.status.last.index,
-            status: probed.status,
+            last_index_when_healthy: probe_reply.status.last.index,
+            status: probe_reply.status,
             is_linearizable_read: false,
             is_receiving: false,
             healthy_probes: 0,
@@ -57,8 +57,8 @@ impl<C> Link<C> {
     }
 
     /// Records a successful probe of the connected node.
-    pub(super) fn record_probe(&mut self, probed: &Probed<C>) {
-        let status = &probed.status;
+    pub(super) fn record_probe(&mut self, probe_reply: &ProbeReply<C>) {
+        let status = &probe_reply.status;
         if status.leads() {
             // The node may have been re-elected since the connection was opened.
             self.status = status.clone();
@@ -66,7 +66,7 @@ impl<C> Link<C> {
 
         // The node does not count as healthy if it has a reason for the delay: a long disk sync, or entries that the
         // leader already had at an earlier probe and has still not applied. The request may be among those.
-        let is_in_long_sync = probed.syncing.is_some_and(|sync_time| sync_time >= CHECK_INTERVAL);
+        let is_in_long_sync = probe_reply.syncing.is_some_and(|sync_time| sync_time >= CHECK_INTERVAL);
         let has_backlog = status.leads() && status.applied < self.last_index_when_healthy;
         if is_in_long_sync || has_backlog {
             return;

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use super::exchange::{Exchange, ReplyProgress};
-use super::question::{IdempotentRequest, Page};
+use super::idempotent::{IdempotentRequest, Page};
 use crate::types::{EntryId, Index};
 use crate::wire::client::{Answer, Request};
 
@@ -42,27 +42,27 @@ pub enum ReadOutcome {
     Replaced(EntryId),
 }
 
-// Despite their names, `unsent` and `heard` are no getters: each call advances the request.
+// Despite their names, `take_requests` and `on_reply` are no getters: each call advances the request.
 impl Exchange for LogReader {
     type Outcome = ReadOutcome;
 
-    fn reconnected(&mut self) {
+    fn on_reconnect(&mut self) {
         self.next_index = None;
         self.request = None;
     }
 
     /// Starts the request for the next page, and returns it for sending. Returns nothing while one is in flight.
-    fn unsent(&mut self) -> Vec<Request> {
+    fn take_requests(&mut self) -> Vec<Request> {
         let read = Request::Log { from: self.page_start(), local: self.is_local };
         let request = self.request.get_or_insert_with(|| IdempotentRequest::page(read));
-        request.unsent()
+        request.take_requests()
     }
 
     /// Adds one line to the reply. After the last line, ends the request and advances to the next page.
-    fn heard(&mut self, answer: Answer) -> ReplyProgress<ReadOutcome> {
+    fn on_reply(&mut self, answer: Answer) -> ReplyProgress<ReadOutcome> {
         let Some(request) = &mut self.request else { return ReplyProgress::Unexpected(answer) };
 
-        let progress = request.heard(answer);
+        let progress = request.on_reply(answer);
         progress.and_then(|page| ReplyProgress::Done(self.on_complete_page(page)))
     }
 

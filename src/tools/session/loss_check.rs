@@ -8,7 +8,7 @@
 
 use super::change::Change;
 use super::exchange::{Exchange, ReplyProgress};
-use super::question::{IdempotentRequest, Page};
+use super::idempotent::{IdempotentRequest, Page};
 use crate::types::{EntryId, LOG_KEY, MAX_NUMBER};
 use crate::wire::client::{Answer, Request};
 
@@ -42,13 +42,13 @@ impl LossCheck {
     }
 
     /// Returns the read request if it has not been sent yet, and marks it as sent.
-    pub(super) fn unsent(&mut self) -> Vec<Request> {
-        self.read.unsent()
+    pub(super) fn take_requests(&mut self) -> Vec<Request> {
+        self.read.take_requests()
     }
 
     /// Handles one line of the reply, and returns whether the change is lost once the reply is complete.
-    pub(super) fn heard(&mut self, answer: Answer) -> ReplyProgress<bool> {
-        let progress = self.read.heard(answer);
+    pub(super) fn on_reply(&mut self, answer: Answer) -> ReplyProgress<bool> {
+        let progress = self.read.on_reply(answer);
         progress.and_then(|reply| ReplyProgress::Done(self.is_lost(&reply)))
     }
 

@@ -16,7 +16,7 @@
 //! - [`exchange`]: the trait `Exchange`, which every operation implements.
 //! - [`changes`]: sends a queue of writes, so that each is applied exactly once. [`change`] defines a single write.
 //! - `loss_check`: checks that the cluster still has a write that it has committed.
-//! - [`question`]: sends one idempotent request, such as a read.
+//! - [`idempotent`]: sends one idempotent request, such as a read.
 //! - `log_reader`: reads the log page by page.
 //!
 //! # Retries
@@ -57,6 +57,7 @@ pub mod change;
 pub mod changes;
 pub mod endpoints;
 pub mod exchange;
+pub mod idempotent;
 mod link;
 #[doc(hidden)]
 pub mod log_reader;
@@ -64,7 +65,6 @@ mod loss_check;
 pub mod no_answer;
 mod own_cluster;
 mod probe;
-pub mod question;
 pub mod route;
 mod selection;
 

@@ -10,9 +10,9 @@ use crate::wire::client::{Answer, ErrorCode};
 #[derive(Clone, Debug)]
 pub struct NoAnswer {
     /// The kind of error.
-    pub why: NoAnswerKind,
+    pub kind: NoAnswerKind,
     /// The message for the user.
-    pub words: String,
+    pub message: String,
 }
 
 /// The kind of a [`NoAnswer`].
@@ -23,17 +23,17 @@ pub enum NoAnswerKind {
     /// The connection was refused.
     Refused,
     /// The node did not reply in time.
-    Silent,
+    TimedOut,
     /// The node closed the connection.
     Closed,
     /// The node's process has exited. Only the command `client cluster`, which starts the processes, can detect this.
-    Ended,
+    ProcessExited,
     /// The node is running, but has reached its connection limit.
-    Crowded,
+    TooManyConnections,
     /// The node is the leader, but did not reply in time. It may be unable to reach a majority.
     Unconfirmed,
     /// The node rejected a fault injection command, such as a simulated crash.
-    Declined,
+    FaultRejected,
     /// The reply did not come from a node, but from a web server for example.
     OtherService,
     /// The node belongs to another cluster than a majority of the addresses.
@@ -48,12 +48,15 @@ impl NoAnswerKind {
         match self {
             NoAnswerKind::NoSuchName => "name does not resolve (stopped or disconnected)",
             NoAnswerKind::Refused => "connection refused",
-            NoAnswerKind::Silent => "timed out",
+            NoAnswerKind::TimedOut => "timed out",
             NoAnswerKind::Closed => "closed the connection",
             NoAnswerKind::Unconfirmed => "is the leader, but has not confirmed the request; it may lack a majority",
             NoAnswerKind::OtherService => "another service answers",
             NoAnswerKind::OtherCluster => "belongs to another cluster",
-            NoAnswerKind::Crowded | NoAnswerKind::Declined | NoAnswerKind::Ended | NoAnswerKind::Other => "no answer",
+            NoAnswerKind::TooManyConnections
+            | NoAnswerKind::FaultRejected
+            | NoAnswerKind::ProcessExited
+            | NoAnswerKind::Other => "no answer",
         }
     }
 
@@ -66,7 +69,7 @@ impl NoAnswerKind {
     /// node.
     pub fn help(self) -> Option<&'static str> {
         match self {
-            NoAnswerKind::Crowded => Some(
+            NoAnswerKind::TooManyConnections => Some(
                 "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)",
             ),
             _ => None,
@@ -76,13 +79,13 @@ impl NoAnswerKind {
 
 impl From<NoAnswerKind> for NoAnswer {
     fn from(kind: NoAnswerKind) -> NoAnswer {
-        NoAnswer { why: kind, words: kind.default_message().to_string() }
+        NoAnswer { kind, message: kind.default_message().to_string() }
     }
 }
 
 impl From<String> for NoAnswer {
     fn from(message: String) -> NoAnswer {
-        NoAnswer { why: NoAnswerKind::Other, words: message }
+        NoAnswer { kind: NoAnswerKind::Other, message }
     }
 }
 
@@ -96,27 +99,27 @@ impl From<&str> for NoAnswer {
 impl From<&Answer> for NoAnswer {
     fn from(answer: &Answer) -> NoAnswer {
         let kind = match answer {
-            Answer::Error { code: ErrorCode::TooManyConnections, .. } => NoAnswerKind::Crowded,
+            Answer::Error { code: ErrorCode::TooManyConnections, .. } => NoAnswerKind::TooManyConnections,
             _ => NoAnswerKind::Other,
         };
-        NoAnswer { why: kind, words: answer.to_string() }
+        NoAnswer { kind, message: answer.to_string() }
     }
 }
 
 impl NoAnswer {
     /// Creates the error for a node that rejected a fault injection command.
     pub fn fault_rejected(reason: &str) -> NoAnswer {
-        NoAnswer { why: NoAnswerKind::Declined, words: format!("refused: {reason}") }
+        NoAnswer { kind: NoAnswerKind::FaultRejected, message: format!("refused: {reason}") }
     }
 
     /// Prefixes the message with `address`.
     pub fn prepend_address(self, address: &str) -> NoAnswer {
-        NoAnswer { words: format!("{address}: {}", self.words), ..self }
+        NoAnswer { message: format!("{address}: {}", self.message), ..self }
     }
 
     /// Appends `address` to the message, in parentheses.
     pub fn append_address(self, address: &str) -> NoAnswer {
-        NoAnswer { words: format!("{} ({address})", self.words), ..self }
+        NoAnswer { message: format!("{} ({address})", self.message), ..self }
     }
 }
 
@@ -124,12 +127,12 @@ impl Deref for NoAnswer {
     type Target = str;
 
     fn deref(&self) -> &str {
-        &self.words
+        &self.message
     }
 }
 
 impl fmt::Display for NoAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.words)
+        f.write_str(&self.message)
     }
 }

@@ -51,7 +51,7 @@ impl Probe {
 }
 
 /// The result of a successful probe, including its connection of type `C`, which is still open.
-pub struct Probed<C> {
+pub struct ProbeReply<C> {
     pub connection: C,
     pub status: NodeStatus,
     /// How long the node's current disk sync has been running. `None` if the probe did not ask.

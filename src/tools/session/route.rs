@@ -33,7 +33,7 @@
 use std::time::Duration;
 
 pub use super::endpoints::PROBE_TIMEOUT;
-use super::endpoints::{Endpoint, Endpoints, NotReady, Probe, Probed, Target};
+use super::endpoints::{Endpoint, Endpoints, NotReady, Probe, ProbeReply, Target};
 use super::exchange::{Exchange, ReplyProgress};
 use super::link::{CHECK_INTERVAL, Link};
 use super::no_answer::{NoAnswer, NoAnswerKind};
@@ -60,9 +60,9 @@ pub enum Step<'a, C> {
     /// Wait up to this long for a probe result.
     Wait(Duration),
     /// Send these requests, then wait up to `limit` for a reply line or a probe result. Pass a line to
-    /// [`Route::received`], and a connection error to [`Route::disconnect`].
+    /// [`Route::on_reply`], and a connection error to [`Route::disconnect`].
     Exchange { connection: &'a mut C, requests: Vec<Request>, limit: Duration },
-    /// Stop: the timeout has passed, the search has failed and [`Route::retries`] is false, or
+    /// Stop: the timeout has passed, the search has failed and [`Route::keeps_searching`] is false, or
     /// [`Route::is_blocked_by_other_cluster`].
     GiveUp,
 }
@@ -70,10 +70,10 @@ pub enum Step<'a, C> {
 /// Finds a node that can serve the requests, and manages the connection to it. Dropping a connection `C` closes it.
 pub struct Route<C> {
     /// Which nodes may serve the requests: the leader, any node, or one particular node.
-    pub whom: Target,
+    pub target: Target,
     /// Whether to keep searching until the timeout. If false, the client gives up once it has probed all addresses
     /// without finding the node. After a slow probe it may search longer (see `Endpoints::is_search_exhausted`).
-    pub retries: bool,
+    pub keeps_searching: bool,
 
     endpoints: Endpoints<C>,
     /// The ids in the user's list, in the order of the endpoints. They may be wrong.
@@ -98,8 +98,8 @@ pub struct Route<C> {
 impl<C> Route<C> {
     pub fn new(cluster: &Cluster, target: Target, timeout: Duration, now: Duration) -> Route<C> {
         Route {
-            whom: target,
-            retries: true,
+            target,
+            keeps_searching: true,
             endpoints: Endpoints::new(cluster),
             listed_ids: cluster.members().map(|(node, _)| node).collect(),
             link: None,
@@ -152,13 +152,13 @@ impl<C> Route<C> {
     /// If the probe results so far suffice to select a node, turns the connection of its probe into the link.
     fn try_connect(&mut self, now: Duration, exchange: &mut impl Exchange) {
         let must_choose = now >= self.selection_deadline();
-        let Some(endpoint_index) = self.endpoints.select(self.whom, must_choose) else { return };
-        let Some(probed) = self.endpoints.take_probed(endpoint_index) else { return };
+        let Some(endpoint_index) = self.endpoints.select(self.target, must_choose) else { return };
+        let Some(probe_reply) = self.endpoints.take_probe_reply(endpoint_index) else { return };
         self.endpoints.forget_probes();
 
-        self.link = Some(Link::new(endpoint_index, probed));
+        self.link = Some(Link::new(endpoint_index, probe_reply));
         self.quiet_since = now;
-        exchange.reconnected();
+        exchange.on_reconnect();
     }
 
     /// Returns the time at which the current search stops waiting for slow probes. The wait is at most half of the
@@ -166,7 +166,7 @@ impl<C> Route<C> {
     fn selection_deadline(&self) -> Duration {
         let wait = if self.endpoints.prefers_freshest {
             FRESHEST_SELECTION_TIMEOUT
-        } else if self.whom.needs_leader() {
+        } else if self.target.needs_leader() {
             // On a slow network, the first reply must not decide alone. It may come from another cluster.
             SELECTION_TIMEOUT + 2 * self.endpoints.shortest_latency()
         } else {
@@ -180,7 +180,7 @@ impl<C> Route<C> {
         if self.is_blocked_by_other_cluster() {
             return self.endpoints.all_probed() && !self.endpoints.has_reply_without_id();
         }
-        if self.retries {
+        if self.keeps_searching {
             return false;
         }
 
@@ -204,7 +204,7 @@ impl<C> Route<C> {
     /// A request for one node first probes only its listed address. The other probes are often not needed, and that of
     /// a frozen node would keep its socket open long after the request.
     fn earliest_search_probe(&self, endpoint_index: usize) -> Duration {
-        if let Target::One(node) | Target::OneAsLeader(node) = self.whom
+        if let Target::Node(node) | Target::NodeAsLeader(node) = self.target
             && let Some(listed_index) = self.listed_ids.iter().position(|listed_id| *listed_id == node)
             && listed_index != endpoint_index
             && !self.endpoints.all[listed_index].has_probe_result()
@@ -224,7 +224,7 @@ impl<C> Route<C> {
             return Step::Wait(wake_at - now);
         };
 
-        let requests = exchange.unsent();
+        let requests = exchange.take_requests();
         if let Some(last_request) = requests.last() {
             link.is_linearizable_read = last_request.is_linearizable_read();
         }
@@ -251,7 +251,7 @@ impl<C> Route<C> {
         self.endpoints.forget_probes();
     }
 
-    /// Closes the link. From now on, [`Target::Anybody`] selects the node that has applied the most entries.
+    /// Closes the link. From now on, [`Target::AnyNode`] selects the node that has applied the most entries.
     pub fn prefer_freshest(&mut self) {
         self.link = None;
         self.endpoints.prefers_freshest = true;
@@ -261,9 +261,9 @@ impl<C> Route<C> {
 // Handling the result of a probe.
 impl<C> Route<C> {
     /// Records the result of a probe, and closes the link if the result shows that waiting for its reply is pointless.
-    pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<Probed<C>, NoAnswer>) {
+    pub fn on_probe_result(&mut self, now: Duration, probe: &Probe, result: Result<ProbeReply<C>, NoAnswer>) {
         let Some(probed_index) = self.endpoints.record_probe_result(now, probe, result) else { return };
-        if self.whom.needs_leader() {
+        if self.target.needs_leader() {
             self.avoid_other_clusters(now);
         }
         let Some(link) = &self.link else { return };
@@ -286,7 +286,7 @@ impl<C> Route<C> {
         } else if self.is_better_than_link(link, probed_endpoint) {
             // The connected node is silent, and the probed one can take over.
             self.endpoints.all[link.endpoint_index].was_slow = true;
-            self.leave_node(now, NoAnswerKind::Silent.into());
+            self.leave_node(now, NoAnswerKind::TimedOut.into());
         }
     }
 
@@ -304,7 +304,7 @@ impl<C> Route<C> {
     /// If the requests must follow the leader, and `status` shows that another node leads a newer term than the
     /// connected node, returns that leader.
     fn newer_leader(&self, link: &Link<C>, status: &NodeStatus) -> Option<NodeId> {
-        if self.whom != Target::Leader {
+        if self.target != Target::Leader {
             return None;
         }
 
@@ -319,7 +319,7 @@ impl<C> Route<C> {
         let Some(link) = &mut self.link else { return };
         let endpoint = &self.endpoints.all[link.endpoint_index];
 
-        let Some(probed) = endpoint.probed() else {
+        let Some(probe_reply) = endpoint.probe_reply() else {
             // The probe has failed. Stay anyway if the request needs this node as the leader: a frozen leader may
             // resume, and no other node can help until there is an election.
             if !waits_for_leader && let Some(probe_error) = endpoint.problem.clone() {
@@ -328,23 +328,23 @@ impl<C> Route<C> {
             return;
         };
 
-        link.record_probe(probed);
+        link.record_probe(probe_reply);
         if link.is_broken(self.peak_healthy_probes, self.timeout) {
-            let reason = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::Silent };
+            let reason = if waits_for_leader { NoAnswerKind::Unconfirmed } else { NoAnswerKind::TimedOut };
             self.leave_node(now, reason.into());
         }
     }
 
     /// Returns whether the latest probe of `candidate` suggests that it would reply sooner than the connected node.
     fn is_better_than_link(&self, link: &Link<C>, candidate: &Endpoint<C>) -> bool {
-        let Some(Probed { status, syncing, .. }) = candidate.probed() else { return false };
+        let Some(ProbeReply { status, syncing, .. }) = candidate.probe_reply() else { return false };
 
-        let can_serve = match self.whom {
-            Target::Anybody => !status.has_conflicting_log(),
+        let can_serve = match self.target {
+            Target::AnyNode => !status.has_conflicting_log(),
             Target::Leader if self.waits_for_leader() => false,
             // The client is asking a follower for the leader's address, which the candidate may also know.
             Target::Leader => status.leader.is_some() && status.term >= link.status.term,
-            Target::One(_) | Target::OneAsLeader(_) => false,
+            Target::Node(_) | Target::NodeAsLeader(_) => false,
         };
         let is_syncing = syncing.is_some_and(|sync_time| sync_time > Duration::ZERO);
         can_serve && !candidate.was_slow && !is_syncing
@@ -365,7 +365,7 @@ impl<C> Route<C> {
 impl<C> Route<C> {
     /// Handles a reply line, and returns the outcome if the reply is complete. Fails if the node has rejected the
     /// request and every other node would do the same.
-    pub fn received<E: Exchange>(
+    pub fn on_reply<E: Exchange>(
         &mut self,
         now: Duration,
         answer: Answer,
@@ -376,7 +376,7 @@ impl<C> Route<C> {
             self.record_not_ready(now, reason);
         }
 
-        match exchange.heard(answer) {
+        match exchange.on_reply(answer) {
             ReplyProgress::Done(outcome) => {
                 self.on_reply_complete(exchange);
                 return Ok(Some(outcome));
@@ -408,12 +408,12 @@ impl<C> Route<C> {
         let Some(link) = &self.link else { return };
         let endpoint = &mut self.endpoints.all[link.endpoint_index];
 
-        match self.whom {
-            Target::Anybody | Target::One(_) => {
+        match self.target {
+            Target::AnyNode | Target::Node(_) => {
                 endpoint.not_ready = Some(NotReady { received_at: now, reason: reason.to_owned() });
             }
             // If this is a busy follower, ask another one for the leader's address.
-            Target::Leader | Target::OneAsLeader(_) => endpoint.was_slow = true,
+            Target::Leader | Target::NodeAsLeader(_) => endpoint.was_slow = true,
         }
     }
 
@@ -435,7 +435,7 @@ impl<C> Route<C> {
 
         let reason: NoAnswer = match answer {
             Answer::Redirect { leader, address } => {
-                if self.whom != Target::Leader {
+                if self.target != Target::Leader {
                     return Err(format!("is not the leader ({leader} is); no other node was tried"));
                 }
 
@@ -515,13 +515,13 @@ impl<C> Route<C> {
 
     /// Returns whether the client is connected to a leader, with a request that no other node could serve.
     pub fn waits_for_leader(&self) -> bool {
-        self.whom.needs_leader() && self.status().is_some_and(NodeStatus::leads)
+        self.target.needs_leader() && self.status().is_some_and(NodeStatus::leads)
     }
 
     /// Returns whether the addresses lead to several clusters, and no node may get the request: no cluster has a
     /// majority of the addresses, or the selected node is not in that cluster.
     pub fn is_blocked_by_other_cluster(&self) -> bool {
-        if !self.whom.needs_leader() {
+        if !self.target.needs_leader() {
             return false;
         }
 
@@ -530,7 +530,7 @@ impl<C> Route<C> {
             return true;
         }
 
-        let Target::OneAsLeader(node) = self.whom else { return false };
+        let Target::NodeAsLeader(node) = self.target else { return false };
         let candidates = self.endpoints.possible_endpoints(node);
         !candidates.is_empty() && candidates.iter().all(|endpoint| own_cluster.is_foreign(endpoint))
     }
@@ -540,7 +540,7 @@ impl<C> Route<C> {
     pub fn is_cluster_unconfirmed(&self) -> bool {
         let Some(link) = &self.link else { return false };
         let cluster = self.endpoints.all[link.endpoint_index].cluster;
-        self.whom.needs_leader() && cluster.is_some_and(|id| !self.endpoints.has_listed_majority(id))
+        self.target.needs_leader() && cluster.is_some_and(|id| !self.endpoints.has_listed_majority(id))
     }
 
     /// Returns whether the client is connected, and the node has been silent for less than two probe intervals.
@@ -558,7 +558,7 @@ impl<C> Route<C> {
     /// Returns the node whose slow disk is delaying the request, if any.
     pub fn slow_disk(&self) -> Option<NodeId> {
         let endpoints = &self.endpoints.all;
-        let is_suspect = |index: usize| self.may_wait_for_disk_of(index) && self.is_slow(&endpoints[index]);
+        let is_suspect = |index: usize| self.may_wait_for_disk_of(index) && self.has_slow_disk(&endpoints[index]);
 
         // Prefer the connected node: the request always waits for its disk, but not for every follower's.
         if let Some(link) = &self.link
@@ -574,11 +574,11 @@ impl<C> Route<C> {
 
     /// Returns whether the disk of this endpoint's node can be the reason why the request is waiting.
     fn may_wait_for_disk_of(&self, endpoint_index: usize) -> bool {
-        match self.whom {
+        match self.target {
             // A leader depends on its followers' disks too. But without a majority, no disk is to blame.
             Target::Leader => self.endpoints.majority_is_up(),
-            Target::OneAsLeader(_) => self.endpoints.majority_is_up() && self.link.is_some(),
-            Target::Anybody | Target::One(_) => {
+            Target::NodeAsLeader(_) => self.endpoints.majority_is_up() && self.link.is_some(),
+            Target::AnyNode | Target::Node(_) => {
                 self.link.as_ref().is_some_and(|link| link.endpoint_index == endpoint_index)
             }
         }
@@ -586,7 +586,7 @@ impl<C> Route<C> {
 
     /// Returns whether the endpoint's disk is slow: a sync has taken longer than [`SLOW_SYNC`], or has used up more
     /// than a quarter of the timeout.
-    pub fn is_slow(&self, endpoint: &Endpoint<C>) -> bool {
+    pub fn has_slow_disk(&self, endpoint: &Endpoint<C>) -> bool {
         let threshold = SLOW_SYNC.min(self.timeout / 4);
         endpoint.longest_sync > threshold
     }

@@ -7,12 +7,12 @@
 //! The [`Target`] of the requests says which node is wanted:
 //!
 //! - `Leader`: the leader of the newest term. If its address is unknown, a follower, whose redirect supplies it.
-//! - `Anybody`: any node whose log does not conflict with the leader's, for a *local read* from the node's own copy of
+//! - `AnyNode`: any node whose log does not conflict with the leader's, for a *local read* from the node's own copy of
 //!   the data. The client prefers a node that has caused no trouble. Among those, it prefers the one that is listed
 //!   first, or with `prefers_freshest` the one that has applied the most entries.
-//! - `One` and `OneAsLeader`: one particular node.
+//! - `Node` and `NodeAsLeader`: one particular node.
 //!
-//! `Leader` and `OneAsLeader` never select a node that is known to belong to another cluster (`own_cluster.rs`).
+//! `Leader` and `NodeAsLeader` never select a node that is known to belong to another cluster (`own_cluster.rs`).
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -56,12 +56,12 @@ impl<C> Endpoints<C> {
         match target {
             Target::Leader => self.select_leader(is_done_waiting),
 
-            Target::Anybody if self.prefers_freshest => self.select_freshest(is_done_waiting),
-            Target::Anybody if must_choose => self.best_responder(|status| !status.has_conflicting_log()),
-            Target::Anybody => self.select_or_wait_for_best(),
+            Target::AnyNode if self.prefers_freshest => self.select_freshest(is_done_waiting),
+            Target::AnyNode if must_choose => self.best_responder(|status| !status.has_conflicting_log()),
+            Target::AnyNode => self.select_or_wait_for_best(),
 
-            Target::One(node) => self.best_responder(|status| status.node == node),
-            Target::OneAsLeader(node) => self.select_node_as_leader(node, is_done_waiting),
+            Target::Node(node) => self.best_responder(|status| status.node == node),
+            Target::NodeAsLeader(node) => self.select_node_as_leader(node, is_done_waiting),
         }
     }
 

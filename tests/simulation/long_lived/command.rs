@@ -11,8 +11,8 @@ use crate::session::change::Change;
 use crate::session::changes::{Changes, Outcome as WriteOutcome, WINDOW};
 use crate::session::endpoints::Target;
 use crate::session::exchange::{Exchange, ReplyProgress};
+use crate::session::idempotent::IdempotentRequest;
 use crate::session::log_reader::{LogReader, ReadOutcome};
-use crate::session::question::IdempotentRequest;
 use crate::simulation::checker::{CheckResult, fail};
 use crate::simulation::production_client::TIMEOUT;
 use crate::simulation::profile::{MS, Micros, between, chance_per_mille, pick, to_production_time};
@@ -96,7 +96,7 @@ impl World {
         let client = &mut self.production_clients[client_index];
 
         // A reader that may use any node sometimes switches to the one that has applied the most entries.
-        let may_use_any_node = client.route.whom == Target::Anybody;
+        let may_use_any_node = client.route.target == Target::AnyNode;
         if may_use_any_node && chance_per_mille(&mut self.rng, 200) {
             client.route.prefer_freshest();
         }
@@ -133,7 +133,7 @@ impl World {
         let Some(long_command) = &mut client.long_command else { return Ok(()) };
         long_command.check_no_useless_retry(client_index, &answer)?;
 
-        let outcome = match client.route.received(to_production_time(self.now), answer, long_command) {
+        let outcome = match client.route.on_reply(to_production_time(self.now), answer, long_command) {
             Ok(Some(outcome)) => outcome,
             // No outcome yet, for example because the reply is incomplete, or the request will be sent again.
             Ok(None) => return Ok(()),
@@ -173,28 +173,28 @@ pub(super) fn is_session_refusal(answer: &Answer) -> bool {
 impl Exchange for LongRunningCommand {
     type Outcome = CommandOutcome;
 
-    fn reconnected(&mut self) {
+    fn on_reconnect(&mut self) {
         match &mut self.task {
-            Task::Append(_, queue) => queue.reconnected(),
-            Task::Resume(_, query) => query.reconnected(),
-            Task::Follow(reader) => reader.reconnected(),
+            Task::Append(_, queue) => queue.on_reconnect(),
+            Task::Resume(_, query) => query.on_reconnect(),
+            Task::Follow(reader) => reader.on_reconnect(),
         }
     }
 
-    fn unsent(&mut self) -> Vec<Request> {
+    fn take_requests(&mut self) -> Vec<Request> {
         match &mut self.task {
-            Task::Append(_, queue) => queue.unsent(),
-            Task::Resume(_, query) => query.unsent(),
-            Task::Follow(reader) => reader.unsent(),
+            Task::Append(_, queue) => queue.take_requests(),
+            Task::Resume(_, query) => query.take_requests(),
+            Task::Follow(reader) => reader.take_requests(),
         }
     }
 
-    fn heard(&mut self, answer: Answer) -> ReplyProgress<CommandOutcome> {
+    fn on_reply(&mut self, answer: Answer) -> ReplyProgress<CommandOutcome> {
         match &mut self.task {
-            Task::Append(_, queue) => map_outcome(queue.heard(answer), CommandOutcome::Append),
+            Task::Append(_, queue) => map_outcome(queue.on_reply(answer), CommandOutcome::Append),
             // The reply has only one line, so that is its last line.
-            Task::Resume(_, query) => map_outcome(query.heard(answer), |reply| CommandOutcome::Resume(reply.end)),
-            Task::Follow(reader) => map_outcome(reader.heard(answer), CommandOutcome::Follow),
+            Task::Resume(_, query) => map_outcome(query.on_reply(answer), |reply| CommandOutcome::Resume(reply.end)),
+            Task::Follow(reader) => map_outcome(reader.on_reply(answer), CommandOutcome::Follow),
         }
     }
 

@@ -35,8 +35,8 @@ use super::world::World;
 use crate::session::change::Change;
 use crate::session::changes::Changes;
 use crate::session::endpoints::Target;
+use crate::session::idempotent::IdempotentRequest;
 use crate::session::log_reader::LogReader;
-use crate::session::question::IdempotentRequest;
 use crate::store::limits::MAX_SESSIONS;
 use crate::text::random::Random;
 use crate::types::{ClientId, MAX_NUMBER, Session, WriteKind};
@@ -118,7 +118,7 @@ impl World {
     fn start_reader(&mut self, client_index: usize) {
         // Any node may serve a local read from its own copy of the log.
         let is_local = self.rng.one_in(3);
-        let target = if is_local { Target::Anybody } else { Target::Leader };
+        let target = if is_local { Target::AnyNode } else { Target::Leader };
         let first_index = 1;
         self.start_long_command(client_index, Task::Follow(LogReader::new(first_index, is_local)), target);
     }
@@ -139,7 +139,7 @@ impl World {
 
         let client = &mut self.production_clients[client_index];
         client.long_command = Some(LongRunningCommand::new(task, &self.current_log));
-        client.route.whom = target;
+        client.route.target = target;
         self.schedule_client_wakeup(client_index, MS);
     }
 

@@ -192,8 +192,8 @@ fn resumed_task(input: &InputLines, answer: Answer, mutant: Option<Mutant>) -> O
 /// Implements the deliberate bug [`Mutant::ResumedCountsAsNew`]. Returns a queue that treats the next lines as never
 /// sent, although the killed process may have sent them.
 ///
-/// To reach the right sequence number, it feeds `skipped_count` dummy writes through a new queue. `unsent` marks the
-/// queue's requests as sent, and `heard` delivers a reply.
+/// To reach the right sequence number, it feeds `skipped_count` dummy writes through a new queue. `take_requests` marks the
+/// queue's requests as sent, and `on_reply` delivers a reply.
 fn wrongly_resumed_queue(session_id: ClientId, skipped_count: u64) -> Changes {
     // An independent queue does not remember its last write, so it never looks for a dummy in the log.
     let mut queue = Changes::independent();
@@ -201,11 +201,11 @@ fn wrongly_resumed_queue(session_id: ClientId, skipped_count: u64) -> Changes {
         queue.push(Change::Append("".into()));
         if dummy_number == 0 {
             // The queue asks for a session before it sends its first write.
-            queue.unsent();
-            queue.heard(Answer::Session(session_id));
+            queue.take_requests();
+            queue.on_reply(Answer::Session(session_id));
         }
-        queue.unsent();
-        queue.heard(Answer::Appended(EntryId::ZERO));
+        queue.take_requests();
+        queue.on_reply(Answer::Appended(EntryId::ZERO));
     }
     queue
 }

@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use crate::session::changes::Changes;
 use crate::session::endpoints::{Probe, Target};
+use crate::session::idempotent::IdempotentRequest;
 use crate::session::no_answer::NoAnswerKind;
-use crate::session::question::IdempotentRequest;
 use crate::session::route::{Route, Step};
 use crate::settings::cluster::Cluster;
 use crate::types::Term;
@@ -217,7 +217,7 @@ impl ProductionClient {
     /// Implements [`Mutant::ResendsAfterSilence`]: after 3 s without a reply, the client reconnects and resends.
     fn disconnect_if_silent(&mut self, now: Micros) {
         if to_production_time(now - self.last_reply_at) >= Duration::from_secs(3) {
-            self.route.disconnect(to_production_time(now), NoAnswerKind::Silent.into());
+            self.route.disconnect(to_production_time(now), NoAnswerKind::TimedOut.into());
             self.last_reply_at = now;
         }
     }

@@ -5,7 +5,7 @@
 //! `Route` decides when to probe, and may keep the probe's connection for its requests.
 
 use super::{ClientEvent, Connection, SentRequest, Socket, UNNUMBERED};
-use crate::session::endpoints::{Probe, Probed};
+use crate::session::endpoints::{Probe, ProbeReply};
 use crate::session::no_answer::{NoAnswer, NoAnswerKind};
 use crate::simulation::checker::{CheckResult, fail};
 use crate::simulation::profile::{between, from_production_time, to_production_time};
@@ -35,7 +35,7 @@ impl World {
 
         // `on_socket_failure` ignores this timeout if the probe has finished by then.
         let timeout = from_production_time(probe.timeout());
-        self.schedule_client_event(timeout, ClientEvent::Failed { socket, kind: NoAnswerKind::Silent });
+        self.schedule_client_event(timeout, ClientEvent::Failed { socket, kind: NoAnswerKind::TimedOut });
         self.production_clients[client_index].probes.insert(socket.id, PendingProbe { probe, status: None });
     }
 
@@ -53,7 +53,7 @@ impl World {
             // The only reply.
             (Some(Answer::Status(status)), _) if !pending.probe.asks_disk => {
                 let connection = Connection::new(socket);
-                self.finish_probe(socket, Ok(Probed { connection, status: *status, syncing: None }))
+                self.finish_probe(socket, Ok(ProbeReply { connection, status: *status, syncing: None }))
             }
             // The first of two replies.
             (Some(Answer::Status(status)), _) => {
@@ -64,13 +64,17 @@ impl World {
             // The second of two replies.
             (Some(Answer::Disk { syncing }), Some(status)) => {
                 let connection = Connection::new(socket);
-                self.finish_probe(socket, Ok(Probed { connection, status, syncing: Some(syncing) }))
+                self.finish_probe(socket, Ok(ProbeReply { connection, status, syncing: Some(syncing) }))
             }
             (other, _) => fail("one answer", format!("unexpected reply to a probe: {other:?}")),
         }
     }
 
-    pub(super) fn finish_probe(&mut self, socket: Socket, result: Result<Probed<Connection>, NoAnswer>) -> CheckResult {
+    pub(super) fn finish_probe(
+        &mut self,
+        socket: Socket,
+        result: Result<ProbeReply<Connection>, NoAnswer>,
+    ) -> CheckResult {
         let client = &mut self.production_clients[socket.client];
         let Some(pending) = client.probes.remove(&socket.id) else { return Ok(()) };
         client.route.on_probe_result(to_production_time(self.now), &pending.probe, result);

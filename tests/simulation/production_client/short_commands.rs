@@ -5,7 +5,7 @@
 
 use crate::session::change::Change;
 use crate::session::changes::Outcome;
-use crate::session::question::IdempotentRequest;
+use crate::session::idempotent::IdempotentRequest;
 use crate::simulation::checker::{CheckResult, fail};
 use crate::simulation::profile::{MS, between, chance_per_mille, to_production_time};
 use crate::simulation::reads::ReadResult;
@@ -74,7 +74,7 @@ impl World {
     fn on_answer_to_read(&mut self, client_index: usize, answer: Answer) -> CheckResult {
         let client = &mut self.production_clients[client_index];
         let Some((request, read)) = &mut client.pending_read else { return Ok(()) };
-        let page = match client.route.received(to_production_time(self.now), answer, request) {
+        let page = match client.route.on_reply(to_production_time(self.now), answer, request) {
             Ok(Some(page)) => page,
             // More lines will follow, or the request will be sent again.
             Ok(None) => return Ok(()),
@@ -93,7 +93,7 @@ impl World {
 
     fn on_answer_to_write(&mut self, client_index: usize, answer: Answer) -> CheckResult {
         let client = &mut self.production_clients[client_index];
-        let committed = match client.route.received(to_production_time(self.now), answer, &mut client.changes) {
+        let committed = match client.route.on_reply(to_production_time(self.now), answer, &mut client.changes) {
             Ok(Some(Outcome::Committed(committed))) => committed,
             // The write is still pending.
             Ok(None | Some(Outcome::SessionOpened(_))) => return Ok(()),

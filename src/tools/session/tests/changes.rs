@@ -12,17 +12,17 @@ const EXPIRED: &str = "error session-expired evicted";
 const GAP: &str = "error session-gap expected 1 lost";
 
 fn hear(changes: &mut Changes, line: &str) -> ReplyProgress<Outcome> {
-    changes.heard(Answer::decode(line).unwrap())
+    changes.on_reply(Answer::decode(line).unwrap())
 }
 
 fn send_new_change(changes: &mut Changes) {
     changes.push(Change::Append(TEXT.into()));
-    changes.unsent();
+    changes.take_requests();
 }
 
 fn open_session(changes: &mut Changes) {
-    assert_eq!(changes.unsent(), [Request::Session]);
-    assert_eq!(changes.unsent(), [], "the request is in flight");
+    assert_eq!(changes.take_requests(), [Request::Session]);
+    assert_eq!(changes.take_requests(), [], "the request is in flight");
     assert!(matches!(hear(changes, SESSION), ReplyProgress::Done(Outcome::SessionOpened(_))));
 }
 
@@ -30,7 +30,7 @@ fn open_session(changes: &mut Changes) {
 fn with_second_change_sent(mut changes: Changes) -> Changes {
     changes.push(Change::Append(TEXT.into()));
     open_session(&mut changes);
-    changes.unsent();
+    changes.take_requests();
     hear(&mut changes, "ok 2@1");
 
     send_new_change(&mut changes);
@@ -39,11 +39,11 @@ fn with_second_change_sent(mut changes: Changes) -> Changes {
 
 /// Reconnects, and answers that the cluster still has the entry 2@1.
 fn pass_loss_check(changes: &mut Changes) -> ReplyProgress<Outcome> {
-    changes.reconnected();
-    assert_eq!(changes.unsent(), [Request::Log { from: 2, local: false }]);
+    changes.on_reconnect();
+    assert_eq!(changes.take_requests(), [Request::Log { from: 2, local: false }]);
 
-    changes.heard(Answer::Entry { id: EntryId::new(2, 1), text: TEXT.into() });
-    changes.heard(Answer::End { next: 3, commit: 2 })
+    changes.on_reply(Answer::Entry { id: EntryId::new(2, 1), text: TEXT.into() });
+    changes.on_reply(Answer::End { next: 3, commit: 2 })
 }
 
 fn failure(progress: ReplyProgress<Outcome>) -> String {
@@ -61,18 +61,18 @@ fn a_change_with_one_copy_moves_to_a_new_session_and_is_resent_there() {
 
     assert!(matches!(pass_loss_check(&mut changes), ReplyProgress::More));
     open_session(&mut changes);
-    let requests = changes.unsent();
+    let requests = changes.take_requests();
 
     // The copy in the new session is no reason to fail.
     assert!(matches!(pass_loss_check(&mut changes), ReplyProgress::More));
-    assert_eq!(changes.unsent(), requests);
+    assert_eq!(changes.take_requests(), requests);
 }
 
 #[test]
 fn a_change_with_two_copies_fails_after_the_loss_check() {
     let mut changes = with_second_change_sent(Changes::default());
-    changes.reconnected();
-    changes.unsent();
+    changes.on_reconnect();
+    changes.take_requests();
 
     assert!(matches!(hear(&mut changes, EXPIRED), ReplyProgress::Retry(_)));
     assert_eq!(failure(pass_loss_check(&mut changes)), "the session had expired");
@@ -85,8 +85,8 @@ fn a_change_with_two_copies_is_not_resent_after_further_rejections() {
     changes.push(Change::Append(TEXT.into()));
     open_session(&mut changes);
     send_new_change(&mut changes);
-    changes.reconnected();
-    changes.unsent();
+    changes.on_reconnect();
+    changes.take_requests();
 
     for _ in 0..2 {
         assert_eq!(failure(hear(&mut changes, EXPIRED)), "evicted");
@@ -110,7 +110,7 @@ fn a_gap_fails_only_a_change_that_depends_on_the_lost_one() {
 
     let mut changes = with_second_change_sent(Changes::independent());
     assert!(matches!(hear(&mut changes, GAP), ReplyProgress::Retry(_)));
-    changes.reconnected();
+    changes.on_reconnect();
     open_session(&mut changes);
 }
 
@@ -136,7 +136,7 @@ fn an_earlier_process_has_sent_nothing_in_a_new_session() {
 #[test]
 fn a_reply_without_a_request_is_not_taken_for_that_of_an_unsent_change() {
     let mut changes = with_second_change_sent(Changes::default());
-    changes.reconnected();
+    changes.on_reconnect();
 
     let progress = hear(&mut changes, "ok 3@1");
 

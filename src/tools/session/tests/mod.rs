@@ -6,9 +6,9 @@ mod own_cluster;
 
 use std::time::Duration;
 
-use super::endpoints::{Probe, Probed, Target};
+use super::endpoints::{Probe, ProbeReply, Target};
+use super::idempotent::IdempotentRequest;
 use super::no_answer::NoAnswerKind;
-use super::question::IdempotentRequest;
 use super::route::{PROBE_TIMEOUT, Route, Step};
 use crate::settings::cluster::Cluster;
 use crate::types::{NodeId, Term};
@@ -79,7 +79,7 @@ impl Client {
                 self.hung_probes.extract_if(.., |(since, probe)| *since + probe.timeout() <= self.now).collect();
             timed_out
                 .iter()
-                .for_each(|(_, probe)| self.route.on_probe_result(self.now, probe, Err(NoAnswerKind::Silent.into())));
+                .for_each(|(_, probe)| self.route.on_probe_result(self.now, probe, Err(NoAnswerKind::TimedOut.into())));
             let waited = (self.now - started_at).as_millis();
             match self.route.next(self.now, &mut self.operation) {
                 Step::Probe(probe) => self.probe(probe),
@@ -96,7 +96,7 @@ impl Client {
         let result = match self.nodes[probe.address[2..].parse::<usize>().unwrap() - 1].clone() {
             Node::Up { status, syncing } => {
                 let syncing = probe.asks_disk.then_some(syncing);
-                Ok(Probed { connection: probe.address.clone(), status: *status, syncing })
+                Ok(ProbeReply { connection: probe.address.clone(), status: *status, syncing })
             }
             Node::Frozen => return self.hung_probes.push((self.now, probe)),
             Node::Down => Err(NoAnswerKind::Refused.into()),
@@ -105,7 +105,7 @@ impl Client {
     }
 
     fn receive(&mut self, line: &str) -> Result<(), String> {
-        self.route.received(self.now, Answer::decode(line).unwrap(), &mut self.operation).map(drop)
+        self.route.on_reply(self.now, Answer::decode(line).unwrap(), &mut self.operation).map(drop)
     }
 }
 
@@ -249,12 +249,12 @@ fn a_follower_gets_the_request_only_if_the_leader_address_may_be_unknown() {
 #[test]
 fn a_named_node_is_found_at_any_address_and_no_other_is_asked() {
     let nodes = [node(3, 1, 1), node(1, 1, 1), Node::Down];
-    let mut client = Client::new("a:1,a:2,a:3", Target::OneAsLeader(NodeId(3)), read(false), nodes.clone());
+    let mut client = Client::new("a:1,a:2,a:3", Target::NodeAsLeader(NodeId(3)), read(false), nodes.clone());
     assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
     assert!(client.receive("redirect node_1 a:2").is_err());
 
-    let mut client = Client::new("a:1,a:2,a:3", Target::One(NodeId(2)), read(true), nodes);
-    client.route.retries = false;
+    let mut client = Client::new("a:1,a:2,a:3", Target::Node(NodeId(2)), read(true), nodes);
+    client.route.keeps_searching = false;
     assert_eq!(client.run_until_sent(), (None, 0));
     assert_eq!(client.route.endpoints().possible_endpoints(NodeId(2))[0].address, "a:3");
 }
@@ -266,7 +266,7 @@ fn a_local_read_switches_from_a_slow_or_frozen_node_unless_all_are_slow() {
         (Node::Frozen, node(3, 3, 1), sent_to("a:3", 500)),
         (slow(node(2, 3, 1)), slow(node(3, 3, 1)), (None, 30_000)),
     ] {
-        let mut client = Client::new("a:1,a:2,a:3", Target::Anybody, read(true), [Node::Down, node(2, 3, 1), third]);
+        let mut client = Client::new("a:1,a:2,a:3", Target::AnyNode, read(true), [Node::Down, node(2, 3, 1), third]);
         assert_eq!(client.run_until_sent(), sent_to("a:2", 0));
         client.nodes[1] = second;
         assert_eq!(client.run_until_sent(), expected);
@@ -276,7 +276,7 @@ fn a_local_read_switches_from_a_slow_or_frozen_node_unless_all_are_slow() {
 #[test]
 fn a_local_read_asks_nodes_that_are_not_ready_in_turn() {
     let mut client =
-        Client::new("a:1,a:2,a:3", Target::Anybody, read(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
+        Client::new("a:1,a:2,a:3", Target::AnyNode, read(true), [node(1, 3, 1), Node::Down, node(3, 3, 1)]);
     for address in ["a:1", "a:3", "a:1", "a:3"] {
         assert_eq!(client.run_until_sent().0.as_deref(), Some(address));
         assert_eq!(client.receive("error no-leader not ready: so it is"), Ok(()));
@@ -285,7 +285,7 @@ fn a_local_read_asks_nodes_that_are_not_ready_in_turn() {
 
 #[test]
 fn the_disk_of_another_node_is_not_blamed_for_a_node_that_is_down() {
-    for target in [Target::One(NodeId(1)), Target::OneAsLeader(NodeId(1))] {
+    for target in [Target::Node(NodeId(1)), Target::NodeAsLeader(NodeId(1))] {
         let mut client =
             Client::new("a:1,a:2,a:3", target, read(true), [Node::Down, node(2, 2, 1), slow(node(3, 2, 1))]);
         assert_eq!((client.run_until_sent().0, client.route.slow_disk()), (None, None));
@@ -388,7 +388,7 @@ fn a_leader_is_busy_until_it_goes_silent_or_has_another_problem() {
 
 #[test]
 fn a_busy_node_is_no_busy_leader_if_any_node_may_serve_the_request() {
-    let mut client = Client::new("a:1", Target::Anybody, read(true), [node(1, 1, 1)]);
+    let mut client = Client::new("a:1", Target::AnyNode, read(true), [node(1, 1, 1)]);
     client.run_until_sent();
 
     assert_eq!(client.receive("error busy zu viel"), Ok(()));

@@ -26,7 +26,7 @@ fn foreign(number: u64) -> Node {
 
 fn write_to(number: u64, nodes: [Node; 3]) -> Client {
     let request = Request::Append { session: None, text: "ü".into() };
-    Client::new("a:1,a:2,a:3", Target::OneAsLeader(NodeId(number)), request, nodes)
+    Client::new("a:1,a:2,a:3", Target::NodeAsLeader(NodeId(number)), request, nodes)
 }
 
 #[track_caller]
@@ -173,6 +173,6 @@ fn stopped_node_and_node_without_an_id_do_not_delay_a_write() {
 #[test]
 fn local_read_can_reach_either_cluster() {
     let nodes = [own(1, 1, 1), own(2, 1, 1), foreign(3)];
-    let mut client = Client::new("a:3,a:2,a:1", Target::One(NodeId(3)), read(true), nodes);
+    let mut client = Client::new("a:3,a:2,a:1", Target::Node(NodeId(3)), read(true), nodes);
     assert_eq!(client.run_until_sent(), sent_to("a:3", 0));
 }

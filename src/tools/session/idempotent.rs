@@ -66,13 +66,13 @@ fn is_end_of_page(line: &Answer) -> bool {
 impl Exchange for IdempotentRequest {
     type Outcome = Page;
 
-    fn reconnected(&mut self) {
+    fn on_reconnect(&mut self) {
         self.is_sent = false;
         self.items.clear();
     }
 
     /// Returns the request once per connection, and marks it as sent.
-    fn unsent(&mut self) -> Vec<Request> {
+    fn take_requests(&mut self) -> Vec<Request> {
         if self.is_sent {
             return Vec::new();
         }
@@ -83,7 +83,7 @@ impl Exchange for IdempotentRequest {
     }
 
     /// Handles one line of the reply, and returns the page once it is complete.
-    fn heard(&mut self, answer: Answer) -> ReplyProgress<Page> {
+    fn on_reply(&mut self, answer: Answer) -> ReplyProgress<Page> {
         if item_text(&answer).is_some() {
             self.items.push(answer);
             return ReplyProgress::More;
