@@ -12,7 +12,7 @@ use std::path::Path;
 
 use raft_lab::runs::Run;
 use raft_lab::stdio;
-use raft_lab::verify::logs::{LogReader, Logs, MAX_LINES, Unreadable};
+use raft_lab::verify::logs::{LogReadError, LogReader, Logs, MAX_LINES};
 
 use super::kept_runs::{self, CHECK_COMMAND};
 use crate::terminal::container;
@@ -123,20 +123,20 @@ fn open_file(name: &str) -> Result<File, Failure> {
     })
 }
 
-fn to_failure(error: Unreadable) -> Failure {
+fn to_failure(error: LogReadError) -> Failure {
     let message = match error {
-        Unreadable::Io(name, error) => format!("cannot read {name}: {error}"),
+        LogReadError::Io(name, error) => format!("cannot read {name}: {error}"),
         // For example: `run.zip is a zip archive: unpack it first (unzip)`.
-        Unreadable::NoLog(name, type_and_advice) => format!("{name} is {type_and_advice}"),
-        Unreadable::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
-        Unreadable::OutOfRoom(error) => error.to_string(),
+        LogReadError::NoLog(name, type_and_advice) => format!("{name} is {type_and_advice}"),
+        LogReadError::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
+        LogReadError::OutOfRoom(error) => error.to_string(),
     };
     Failure::Usage(message)
 }
 
 fn no_lines_in_files_error(logs: &Logs) -> String {
-    // `run_on` locates text whose newlines were lost.
-    if let Some(place) = logs.run_on {
+    // `lost_newlines_at` locates text whose newlines were lost.
+    if let Some(place) = logs.lost_newlines_at {
         let location = logs.format_place(place);
         return format!("{location} has no newlines, and no marks that show where the lines end; {SAVE_HINT}");
     }

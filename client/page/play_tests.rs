@@ -72,7 +72,7 @@ fn parse_logs(log: &str) -> Logs {
 fn first_violation(logs: &Logs) -> Option<(Property, Vec<String>)> {
     let verdicts = check_properties(logs).verdicts;
     Property::ALL.iter().find_map(|property| {
-        let Verdict::Broken(violation) = &verdicts[property] else { return None };
+        let Verdict::Violated(violation) = &verdicts[property] else { return None };
         let lines =
             violation.earlier.into_iter().chain([violation.line]).map(|line| logs.lines[line].event.to_string());
         let normalised = lines.map(|line| line.split_whitespace().skip(1).collect::<Vec<_>>().join(" "));

@@ -236,8 +236,8 @@ impl Scanner<'_> {
                 if !self.state.has(base.last) {
                     return Ok(false);
                 }
-                let sum = checksum_up_to(self.state, previous_base, base.last);
-                check_base_checksum(base, "the previous log file", sum)?;
+                let checksum = checksum_up_to(self.state, previous_base, base.last);
+                check_base_checksum(base, "the previous log file", checksum)?;
             }
         }
         Ok(true)

@@ -17,7 +17,7 @@
 //! end lines=13 crc=c693b994
 //! ```
 //!
-//! - The header gives the last included entry (`last`), and one checksum over all log entries up to it (`sum`). Client
+//! - The header gives the last included entry (`last`), and one checksum over all log entries up to it (`checksum`). Client
 //!   sessions last used at or before the index `evicted` have been dropped. The other fields count the *items* of each
 //!   kind. The items follow in the same order, sorted within each kind.
 //! - The `cluster` line gives the cluster's random id. It is absent (`clusters=0`) until an entry has set that id.
@@ -87,7 +87,7 @@ impl fmt::Display for SnapshotError {
 
 impl std::error::Error for SnapshotError {}
 
-/// Writes a snapshot of `store`, whose last applied entry must be `last`. `sum` is the log's running checksum up to
+/// Writes a snapshot of `store`, whose last applied entry must be `last`. `checksum` is the log's running checksum up to
 /// that entry. Does not sync.
 pub fn write(store: &KvStore, last: EntryId, checksum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
     assert_eq!(store.last_applied(), last.index, "the store is not the one through {last}");
@@ -100,7 +100,12 @@ pub fn write(store: &KvStore, last: EntryId, checksum: u32, out: &mut impl Write
     Ok(SnapshotMeta { last, checksum, bytes: writer.bytes, crc: writer.crc })
 }
 
-fn write_header(writer: &mut SnapshotWriter<impl Write>, store: &KvStore, last: EntryId, sum: u32) -> io::Result<()> {
+fn write_header(
+    writer: &mut SnapshotWriter<impl Write>,
+    store: &KvStore,
+    last: EntryId,
+    checksum: u32,
+) -> io::Result<()> {
     let evicted = store.evicted_through();
     let clusters = if store.identity().cluster.is_some() { 1 } else { 0 };
     let disks = store.identity().disks.len();
@@ -109,7 +114,7 @@ fn write_header(writer: &mut SnapshotWriter<impl Write>, store: &KvStore, last: 
     let sessions = store.session_states().len();
 
     writer.write_line(format_args!(
-        "snapshot {VERSION} last={last} sum={sum:08x} evicted={evicted} clusters={clusters} disks={disks} \
+        "snapshot {VERSION} last={last} sum={checksum:08x} evicted={evicted} clusters={clusters} disks={disks} \
          strings={strings} keys={keys} sessions={sessions}"
     ))
 }

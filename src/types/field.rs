@@ -55,7 +55,7 @@ impl_word! {
     // A checksum.
     u32:
         "8 hexadecimal digits in lower case",
-        |out, sum| push_hex(out, u64::from(*sum), 8),
+        |out, checksum| push_hex(out, u64::from(*checksum), 8),
         parse_checksum;
 }
 
@@ -141,6 +141,6 @@ fn parse_optional<T: Word>(text: &str) -> Option<Option<T>> {
 
 /// Parses a checksum of 8 hexadecimal digits.
 pub fn parse_checksum(digits: &str) -> Option<u32> {
-    let sum = hex(digits, 8)?;
-    u32::try_from(sum).ok()
+    let checksum = hex(digits, 8)?;
+    u32::try_from(checksum).ok()
 }

@@ -136,11 +136,11 @@ fn check_log_matching(cluster: &ClusterState, violations: &mut Vec<Property>) {
 
 /// Sums the hashes of the values, so that their order does not matter.
 fn unordered_hash(values: impl Iterator<Item = u64>) -> u64 {
-    let mut sum: u64 = 0;
+    let mut checksum: u64 = 0;
     for value in values {
         let mut hasher = StateHasher::new();
         hasher.add(value);
-        sum = sum.wrapping_add(hasher.finish() as u64);
+        checksum = checksum.wrapping_add(hasher.finish() as u64);
     }
-    sum
+    checksum
 }

@@ -99,7 +99,7 @@ fn encode_votes(tally: &Tally, permutation: &Permutation) -> u64 {
 
 /// Hashes what the leader knows about each peer. The hashes are summed, so that the order of the peers does not matter.
 fn hash_progress(leader: &Leader, permutation: &Permutation) -> u64 {
-    let mut sum: u64 = 0;
+    let mut checksum: u64 = 0;
     for (peer, progress) in &leader.progress {
         let mut hasher = StateHasher::new();
         let peer = permutation.encode_node(*peer);
@@ -117,9 +117,9 @@ fn hash_progress(leader: &Leader, permutation: &Permutation) -> u64 {
             Mode::Pipeline => 2,
             Mode::Snapshot { .. } => unreachable!("the search takes no snapshots"),
         });
-        sum = sum.wrapping_add(hasher.finish() as u64);
+        checksum = checksum.wrapping_add(hasher.finish() as u64);
     }
-    sum
+    checksum
 }
 
 /// The names of all fields of one type, separated by spaces.

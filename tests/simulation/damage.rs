@@ -158,7 +158,7 @@ impl Damage {
     /// Returns true if this loss explains the violation.
     pub fn excuses_violation(&self, violation: &Violation) -> bool {
         match violation.property {
-            Property::KeptOnDisk => self.is_restart_before_repair(violation),
+            Property::Durability => self.is_restart_before_repair(violation),
             Property::CommitByMajority => self.is_count_of_lost_entry(&violation.event),
             _ => false,
         }
@@ -177,7 +177,7 @@ impl Damage {
         let is_unrepaired = lacks_next_entry || *log_end == self.log_end_after_damage;
 
         // Excuse "restarted with a log that ends at …", but not, for example, a forgotten term.
-        let is_about_log = violation.why.contains("restarted with a log");
+        let is_about_log = violation.reason.contains("restarted with a log");
         is_damaged_disk && is_after_damage && is_unrepaired && is_about_log
     }
 

@@ -3,7 +3,7 @@
 //! An [`Event`] is a log line in structured form, and its `kind` is what the line reports. A *falsification* makes one
 //! statement of the line wrong, such as the candidate in a line about a granted vote.
 //!
-//! In the example lines below, `5@2` is the entry with index 5 and term 2. A `sum` is a checksum of the Raft log, and
+//! In the example lines below, `5@2` is the entry with index 5 and term 2. A `checksum` is a checksum of the Raft log, and
 //! is falsified by inverting its bits: `!sum`.
 
 use crate::event::{EntryText, Event, EventKind, Source, Span};
@@ -168,8 +168,8 @@ fn falsify_span(span: &Span) -> Vec<(&'static str, Span)> {
         spans.push(("last of range", Span { last_text: wrong_text(), ..span.clone() }));
     }
 
-    if let Some(sum) = span.checksum {
-        spans.push(("sum", Span { checksum: Some(!sum), ..span.clone() }));
+    if let Some(checksum) = span.checksum {
+        spans.push(("sum", Span { checksum: Some(!checksum), ..span.clone() }));
     }
     spans
 }

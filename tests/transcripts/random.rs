@@ -72,8 +72,8 @@ fn assert_no_violation(story: &str, output: &str) {
     let mut reader = LogReader::new();
     reader.read("story", output.as_bytes()).expect("the log can be read");
     for (property, verdict) in &check_properties(&reader.finish()).verdicts {
-        if let Verdict::Broken(violation) = verdict {
-            panic!("violated: {property}: {}\n{story}\n{output}", violation.why);
+        if let Verdict::Violated(violation) = verdict {
+            panic!("violated: {property}: {}\n{story}\n{output}", violation.reason);
         }
     }
 }

@@ -23,7 +23,7 @@ pub fn violated_properties(events: &[Event]) -> Vec<Property> {
     assert!(logs.holes.is_empty(), "{:?}", logs.holes);
 
     let verdicts = check_properties(&logs).verdicts.into_iter();
-    verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Broken(_))).map(|(property, _)| property).collect()
+    verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Violated(_))).map(|(property, _)| property).collect()
 }
 
 /// A real node logs a PEER line when it connects to a peer, with the id of the peer's *disk* (its data directory).

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use raft_lab::settings::node::Settings;
 use raft_lab::types::NodeId;
-use raft_lab::verify::logs::{Broken, LogReader, Logs, Verdict, check_properties};
+use raft_lab::verify::logs::{LogReader, Logs, Verdict, ViolationReport, check_properties};
 
 use super::config::ScenarioConfig;
 use super::log_files::LogFiles;
@@ -129,8 +129,8 @@ fn check_raft_properties(narrator: &Narrator, output_by_node: &BTreeMap<NodeId, 
     // There is one verdict for each property, such as election safety. Report the first violation.
     let findings = check_properties(&logs);
     for (property, verdict) in &findings.verdicts {
-        if let Verdict::Broken(violation) = verdict {
-            let reason = &violation.why;
+        if let Verdict::Violated(violation) = verdict {
+            let reason = &violation.reason;
             let evidence = quote_offending_lines(&logs, violation);
             return Err(ScenarioError::CheckFailed(format!("verify: {property}: {reason}: {evidence}")));
         }
@@ -157,7 +157,7 @@ fn parse_log_output(output_by_node: &BTreeMap<NodeId, String>) -> Result<Logs, F
 }
 
 /// Returns the log line that violates a property, preceded by the earlier line that it contradicts, if there is one.
-fn quote_offending_lines(logs: &Logs, violation: &Broken) -> String {
+fn quote_offending_lines(logs: &Logs, violation: &ViolationReport) -> String {
     let line_indexes = match violation.earlier {
         Some(earlier_line) => vec![earlier_line, violation.line],
         None => vec![violation.line],

@@ -12,7 +12,7 @@ const MAX_LISTED_HOLES: usize = 5;
 
 /// Returns a comma-separated list of the nodes that have no log output, or `None` if there are no such nodes.
 pub fn nodes_without_output(logs: &Logs) -> Option<String> {
-    let names: Vec<String> = logs.silent().iter().map(|node| node.to_string()).collect();
+    let names: Vec<String> = logs.silent_nodes().iter().map(|node| node.to_string()).collect();
     if names.is_empty() {
         return None;
     }

@@ -17,7 +17,7 @@
 use raft_lab::event::EventKind;
 use raft_lab::text::TimeOfDay;
 use raft_lab::types::NodeId;
-use raft_lab::verify::logs::{Broken, Logs, Verdict, Verdicts};
+use raft_lab::verify::logs::{Logs, Verdict, Verdicts, ViolationReport};
 use raft_lab::verify::property::Property;
 
 use super::checklist::{Observation, is_election_win};
@@ -83,8 +83,8 @@ impl Report<'_> {
         if logs.skipped > 0 {
             summary.push(format!("skipped: {} from other programs", pluralize(logs.skipped, "line")));
         }
-        if logs.repeated > 0 {
-            summary.push(format!("skipped: {}", pluralize(logs.repeated, "duplicate line")));
+        if logs.duplicate_count > 0 {
+            summary.push(format!("skipped: {}", pluralize(logs.duplicate_count, "duplicate line")));
         }
 
         for line in summary {
@@ -139,12 +139,12 @@ impl Report<'_> {
                 }
             }
             Verdict::NotSeen => self.push_row("----", DIM, &format!("{name_and_unit}: none")),
-            Verdict::Unjudged(violation) => {
+            Verdict::Inconclusive(violation) => {
                 self.push_row("----", YELLOW, property.name());
                 self.push_violation(violation, ". This is inconclusive: a line below may have been altered");
             }
-            Verdict::Broken(violation) => {
-                let remark = match violation.more {
+            Verdict::Violated(violation) => {
+                let remark = match violation.further_count {
                     0 => String::new(),
                     further_count => format!(" (also violated in {})", pluralize(further_count, "other place")),
                 };
@@ -155,8 +155,8 @@ impl Report<'_> {
     }
 
     /// Explains a violation, appends `remark` to the explanation, and quotes the log lines that show the violation.
-    fn push_violation(&mut self, violation: &Broken, remark: &str) {
-        let Broken { why: explanation, earlier: contradicted_line, line: violating_line, .. } = violation;
+    fn push_violation(&mut self, violation: &ViolationReport, remark: &str) {
+        let ViolationReport { reason: explanation, earlier: contradicted_line, line: violating_line, .. } = violation;
         self.push_indented(PROPERTY_INDENT, &format!("{explanation}{remark}"));
 
         if let Some(contradicted_line) = contradicted_line {

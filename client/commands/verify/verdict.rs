@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A *run* is the log output of one cluster. Each property of Raft already has a [`Verdict`] of its own: it `Holds`, is
-//! `Broken`, is inconclusive, or is `NotSeen` because no line concerns it. This module combines those into an
+//! `Violated`, is inconclusive, or is `NotSeen` because no line concerns it. This module combines those into an
 //! [`OverallVerdict`].
 //!
 //! Each log line ends with a *mark*, which is a line number and a checksum. Marks reveal missing and altered lines.
@@ -88,7 +88,7 @@ pub fn judge_run(logs: &Logs, results: &Verdicts) -> OverallVerdict {
 }
 
 fn explain_violations(results: &Verdicts) -> Option<String> {
-    let violated_count = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Broken(_))).count();
+    let violated_count = results.verdicts.values().filter(|verdict| matches!(verdict, Verdict::Violated(_))).count();
     match violated_count {
         0 => None,
         1 => Some("1 property of Raft is violated".to_owned()),
@@ -113,7 +113,7 @@ fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
 
     for (property, reason) in REQUIRED_PROPERTIES {
         // A cluster with a single node sends no heartbeats.
-        let is_exempt = property == Property::Heartbeats && logs.size() == Some(1);
+        let is_exempt = property == Property::Heartbeats && logs.cluster_size() == Some(1);
         let has_no_evidence = results.verdicts.get(&property) == Some(&Verdict::NotSeen);
         if has_no_evidence && !is_exempt {
             reasons.push(reason.to_owned());
@@ -127,7 +127,7 @@ fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
 
 /// Returns a warning to append to the verdict if any line lacks a valid mark, and an empty string otherwise.
 pub fn unverified_lines_warning(logs: &Logs) -> &'static str {
-    let all_have_valid_marks = logs.lines.iter().all(|line| line.is_sure);
+    let all_have_valid_marks = logs.lines.iter().all(|line| line.is_verified);
     if all_have_valid_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
 }
 

@@ -39,7 +39,7 @@ pub fn first_violation<'a>(
     let violation = violations.into_iter().find(|violation| violation.property == property)?;
 
     // A violation has an offending event, and possibly an earlier event that it contradicts.
-    let Violation { earlier: earlier_event, event: offending_event, why: explanation, .. } = violation;
+    let Violation { earlier: earlier_event, event: offending_event, reason: explanation, .. } = violation;
     let mut line_indexes = Vec::new();
     if let Some(earlier_event) = earlier_event {
         line_indexes.extend(find_line_index(&log, &earlier_event));

@@ -23,10 +23,10 @@ impl<T> Logged<T> {
 
 /// Creates a violation for which `line` is the only evidence.
 pub fn violation(property: Property, line: &SharedEvent, reason: String) -> Violation {
-    Violation { property, earlier: None, event: line.clone(), why: reason }
+    Violation { property, earlier: None, event: line.clone(), reason }
 }
 
 /// Creates a violation in which `line` contradicts `earlier`.
 pub fn contradiction(property: Property, earlier: &SharedEvent, line: &SharedEvent, reason: String) -> Violation {
-    Violation { property, earlier: Some(earlier.clone()), event: line.clone(), why: reason }
+    Violation { property, earlier: Some(earlier.clone()), event: line.clone(), reason }
 }

@@ -18,7 +18,7 @@ str_enum! {
     /// A leader was elected by a majority of the cluster (§5.2).
     ElectedByMajority "no leader without a majority of votes (§5.2)",
     /// A node's term never decreases (§5.1).
-    TermsGrow "a node's term never decreases (§5.1)",
+    MonotonicTerm "a node's term never decreases (§5.1)",
     /// If two logs contain an entry with the same index and term, they are identical up to that entry (§5.3).
     LogMatching "Log Matching (logs agree up to a shared entry, §5.3)",
     /// A leader never removes or replaces entries of its log, it only appends (§5.3).
@@ -27,19 +27,19 @@ str_enum! {
     /// with an entry of its own term (§5.3, §5.4.2).
     CommitByMajority "the leader's commit rule (§5.3, §5.4.2)",
     /// A node's commit index never decreases, except on restart (Figure 2).
-    CommitGrows "a running node's commitIndex never decreases",
+    MonotonicCommit "a running node's commitIndex never decreases",
     /// No two nodes apply different entries at the same index (§5.4.3).
     StateMachineSafety "State Machine Safety (commits never conflict, §5.4.3)",
     /// An entry committed in a term is in the logs of all leaders of later terms (§5.4).
     LeaderCompleteness "Leader Completeness (leaders have all commits, §5.4)",
     /// Persistent state survives a restart (§5.1).
-    KeptOnDisk "a restart keeps the term and committed entries (§5.1)",
+    Durability "a restart keeps the term and committed entries (§5.1)",
     /// A new leader sends a heartbeat before it commits, and each heartbeat goes to all connected nodes (§5.2). The
     /// intervals are not checked: a paused process or a fault can delay a correct leader.
     Heartbeats "a leader sends heartbeats to connected nodes (§5.2)",
     /// A line's event is possible in the role that it shows, and with the node's log (Figure 2). For example, a node
     /// commits only entries of its own log, and in order.
-    LineAgrees "each event is possible in the node's role",
+    EventMatchesRole "each event is possible in the node's role",
 }
 
 impl Property {
@@ -51,16 +51,16 @@ impl Property {
             Property::UpToDateVote => "up-to-date-vote",
             Property::ElectionSafety => "election-safety",
             Property::ElectedByMajority => "elected-by-majority",
-            Property::TermsGrow => "terms-grow",
+            Property::MonotonicTerm => "terms-grow",
             Property::LogMatching => "log-matching",
             Property::LeaderAppendOnly => "leader-append-only",
             Property::CommitByMajority => "commit-by-majority",
-            Property::CommitGrows => "commit-grows",
+            Property::MonotonicCommit => "commit-grows",
             Property::StateMachineSafety => "state-machine-safety",
             Property::LeaderCompleteness => "leader-completeness",
-            Property::KeptOnDisk => "kept-on-disk",
+            Property::Durability => "kept-on-disk",
             Property::Heartbeats => "heartbeats",
-            Property::LineAgrees => "lines-agree",
+            Property::EventMatchesRole => "lines-agree",
         }
     }
 
@@ -69,10 +69,10 @@ impl Property {
         match self {
             Property::OneVote | Property::UpToDateVote => "votes",
             Property::ElectionSafety | Property::ElectedByMajority | Property::LeaderCompleteness => "elections",
-            Property::TermsGrow | Property::LineAgrees => "lines",
+            Property::MonotonicTerm | Property::EventMatchesRole => "lines",
             Property::LogMatching | Property::LeaderAppendOnly => "appends",
-            Property::CommitByMajority | Property::CommitGrows | Property::StateMachineSafety => "commits",
-            Property::KeptOnDisk => "restarts",
+            Property::CommitByMajority | Property::MonotonicCommit | Property::StateMachineSafety => "commits",
+            Property::Durability => "restarts",
             Property::Heartbeats => "heartbeats",
         }
     }
@@ -87,11 +87,11 @@ pub struct Violation {
     /// The offending line.
     pub event: Arc<Event>,
     /// The explanation for the user.
-    pub why: String,
+    pub reason: String,
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "violated: {}: {}", self.property, self.why)
+        write!(f, "violated: {}: {}", self.property, self.reason)
     }
 }

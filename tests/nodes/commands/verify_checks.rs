@@ -128,5 +128,5 @@ fn audit_checks_every_property_except_restarts_before_the_end() {
             unreported.retain(|property| *property != violation.property);
         }
     }
-    assert_eq!(unreported, [Property::KeptOnDisk]);
+    assert_eq!(unreported, [Property::Durability]);
 }

@@ -188,7 +188,7 @@ fn log_lines_are_merged_only_while_stdout_lags() -> io::Result<()> {
     logs.read("the pipe", text.as_bytes()).unwrap();
     let logs = logs.finish();
     let verdicts = check_properties(&logs).verdicts;
-    assert!(logs.holes.is_empty() && !verdicts.values().any(|verdict| matches!(verdict, Verdict::Broken(_))));
+    assert!(logs.holes.is_empty() && !verdicts.values().any(|verdict| matches!(verdict, Verdict::Violated(_))));
     Ok(())
 }
 

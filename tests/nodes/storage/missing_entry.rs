@@ -146,7 +146,7 @@ fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lag
     cluster.wait_for_log_lines(damaged, &format!("recovered committed entry {entry}"), 1);
     cluster.wait_until_all_nodes_trusted();
     let violated: Vec<Property> = cluster.violations().iter().map(|violation| violation.property).collect();
-    assert!(violated.contains(&Property::KeptOnDisk), "the checker must report the data loss: {violated:?}");
+    assert!(violated.contains(&Property::Durability), "the checker must report the data loss: {violated:?}");
     assert!(!violated.contains(&Property::LeaderCompleteness), "{}", cluster.recent_output());
 }
 

@@ -72,7 +72,7 @@ pub fn find_logs_in_sync(logs: &Logs) -> Observation {
         return not_seen(&format!("entry {max_commit} is committed, but {}", join_with_and(&lagging)));
     }
 
-    let silent_count = logs.silent().len();
+    let silent_count = logs.silent_nodes().len();
     let node_count = silent_count + last_commits.len();
     if silent_count > 0 {
         return not_seen(&format!("there is no log output from {silent_count} of {node_count} nodes"));

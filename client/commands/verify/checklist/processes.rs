@@ -40,7 +40,7 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
         let latest = latest_by_node.get(&node).copied();
 
         if let Some(latest) = latest {
-            let continues_latest_process = !line.is_first;
+            let continues_latest_process = !line.is_first_of_process;
             if continues_latest_process {
                 processes[latest].last_position = position;
                 continue;

@@ -61,7 +61,7 @@ fn find_rivals(logs: &Logs) -> Option<Rivals> {
 /// for one candidate, even if the votes never reached it.
 fn decided_terms(logs: &Logs) -> BTreeSet<Term> {
     // `None` if no line shows the size of the cluster.
-    let quorum = logs.size().map(|cluster_size| majority(cluster_size as usize));
+    let quorum = logs.cluster_size().map(|cluster_size| majority(cluster_size as usize));
     let mut voters_by_candidacy: BTreeMap<(Term, NodeId), BTreeSet<NodeId>> = BTreeMap::new();
     let mut terms = BTreeSet::new();
 

@@ -28,7 +28,7 @@ pub fn find_clusters(processes: &[ProcessLines]) -> Vec<usize> {
     for (index, process) in processes.iter().enumerate() {
         for line in &process.lines {
             // Trust only the lines with a valid mark.
-            if line.is_sure {
+            if line.is_verified {
                 clusters.observe(index, &line.event);
             }
         }

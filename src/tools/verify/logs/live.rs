@@ -19,9 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::clusters::Clusters;
-use super::judge::{Verdict, Verdicts};
 use super::parsed::MarkInfo;
 use super::placement::MIN_LINES_WITHOUT_START;
+use super::verdict::{Verdict, Verdicts};
 use crate::event::mark::RunId;
 use crate::event::{Event, EventKind};
 use crate::tools::verify::audit::Audit;
@@ -75,7 +75,7 @@ impl LiveChecker {
     }
 
     /// Returns the number of lines that the verdict covers.
-    pub fn lines(&self) -> usize {
+    pub fn covered_line_count(&self) -> usize {
         self.line_count
     }
 
@@ -268,7 +268,7 @@ mod tests {
             let mut live = LiveChecker::new(50);
             for (text, event) in read(log) {
                 live.observe(&text, &event);
-                assert!(live.lines() < 100 && !live.needs_full_check, "{text}");
+                assert!(live.covered_line_count() < 100 && !live.needs_full_check, "{text}");
             }
             assert!(live.verdicts().is_some());
         }

@@ -150,7 +150,7 @@ impl Logs {
 }
 
 fn audit_bytes(lines: &[LogLine]) -> usize {
-    let process_count = lines.iter().filter(|line| line.is_first).count();
+    let process_count = lines.iter().filter(|line| line.is_first_of_process).count();
     let vote_count = lines.iter().filter(|line| shows_vote(&line.event)).count();
 
     // `None` counts as a disk too. It stands for the cluster's own tables, which exist even without a START line.

@@ -15,7 +15,7 @@
 //! 1. `reader` parses the files. It strips prefixes and colours, and skips the output of other programs.
 //! 2. `processes` groups the lines by process, drops duplicates, and notes each [`Hole`]: missing or damaged lines.
 //! 3. `runs` separates unrelated experiments, and `merged` sorts the lines of each. The result is [`Logs`].
-//! 4. [`check_properties`] returns the [`Verdicts`], one per Raft property. [`Broken`] describes a violation.
+//! 4. [`check_properties`] returns the [`Verdicts`], one per Raft property. [`ViolationReport`] describes a violation.
 //!
 //! All lines are kept in memory, and `memory` limits how much they may need.
 //!
@@ -23,7 +23,6 @@
 
 mod clusters;
 mod encoding;
-mod judge;
 mod live;
 mod memory;
 mod merged;
@@ -38,12 +37,13 @@ mod runs;
 mod strip;
 #[cfg(test)]
 mod tests;
+mod verdict;
 mod wrapped;
 
-pub use judge::{Broken, Verdict, Verdicts, check_properties};
 pub use live::LiveChecker;
 pub use memory::OutOfRoom;
 pub use merged::Logs;
 pub use ordering::LogLine;
 pub use parsed::{FilePlace, Hole};
-pub use reader::{LogReader, MAX_LINES, Unreadable};
+pub use reader::{LogReadError, LogReader, MAX_LINES};
+pub use verdict::{Verdict, Verdicts, ViolationReport, check_properties};

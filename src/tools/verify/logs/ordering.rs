@@ -25,11 +25,11 @@ pub struct LogLine {
     pub place: FilePlace,
     pub event: Arc<Event>,
     /// Whether the line is verified: it ends with a valid mark (checksum tag), which proves that it is unaltered.
-    pub is_sure: bool,
+    pub is_verified: bool,
     /// Whether lines of the same process are missing directly before this one.
     pub after_hole: bool,
     /// Whether this is the first available line of its process.
-    pub is_first: bool,
+    pub is_first_of_process: bool,
     /// Identifies the line's cluster. Only lines from the same cluster can contradict each other.
     pub cluster: usize,
     /// Identifies the experiment under which the report lists the line. Equals `cluster`, unless no line links the node
@@ -49,15 +49,15 @@ pub fn concat_processes(processes: Vec<Process>, run: usize, lines: &mut Vec<Log
 
     for Process { cluster, output } in sort_processes(processes) {
         for (index, line) in output.lines.into_iter().enumerate() {
-            let ProcessLine { place, mut event, is_sure, after_hole } = line;
+            let ProcessLine { place, mut event, is_verified, after_hole } = line;
 
             // Add whole days, so that the timestamps keep increasing past midnight.
             let at = time_of_line(&event, previous_time);
             Arc::make_mut(&mut event).at = at;
             previous_time = at;
 
-            let is_first = index == 0;
-            lines.push(LogLine { place, event, is_sure, after_hole, is_first, cluster, run });
+            let is_first_of_process = index == 0;
+            lines.push(LogLine { place, event, is_verified, after_hole, is_first_of_process, cluster, run });
         }
     }
 }
@@ -103,8 +103,8 @@ fn sort_by_term_on_each_disk(processes: Vec<Process>, is_sequential: bool) -> Ve
 struct Extent<'a> {
     first: &'a ProcessLine,
     last: &'a ProcessLine,
-    /// See [`ProcessLines::own_count`].
-    own_count: usize,
+    /// See [`ProcessLines::own_container_count`].
+    own_container_count: usize,
 }
 
 impl Extent<'_> {
@@ -112,7 +112,7 @@ impl Extent<'_> {
         // If the counts differ, the positions may come from different containers, which Compose prints in any order, or
         // from different commands. A short step back in time then shows that the positions are misleading.
         let end = self.last.event.at;
-        if self.own_count != later.own_count && order::time_after(later.first.event.at, end) < end {
+        if self.own_container_count != later.own_container_count && order::time_after(later.first.event.at, end) < end {
             return false;
         }
 
@@ -126,7 +126,7 @@ fn are_sequential_in_one_file(processes: &[Process]) -> bool {
     for process in processes {
         let Some(first) = process.output.lines.first() else { return false };
         let Some(last) = process.output.lines.last() else { return false };
-        extents.push(Extent { first, last, own_count: process.output.own_count });
+        extents.push(Extent { first, last, own_container_count: process.output.own_container_count });
     }
     extents.sort_by_key(|extent| (extent.first.place, extent.last.place));
 

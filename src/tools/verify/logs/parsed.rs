@@ -30,7 +30,7 @@ pub struct ParsedLine {
     pub event: Option<Arc<Event>>,
     pub mark: Option<MarkInfo>,
     /// Whether the line was printed by the `lab` container, which repeats the lines of restarted nodes.
-    pub is_copy: bool,
+    pub is_lab_copy: bool,
 }
 
 impl ParsedLine {

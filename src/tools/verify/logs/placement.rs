@@ -30,9 +30,9 @@ pub struct Placements {
     by_line: Vec<Placement>,
     /// The number of lines that were dropped as copies of a verified line.
     pub duplicate_count: usize,
-    /// [`super::processes::ProcessLines::own_count`] for each process that was identified by its marks. These
+    /// [`super::processes::ProcessLines::own_container_count`] for each process that was identified by its marks. These
     /// processes have the lowest indexes.
-    pub own_counts: Vec<usize>,
+    pub own_container_counts: Vec<usize>,
 }
 
 impl Placements {
@@ -83,7 +83,7 @@ pub fn place_lines(lines: &[ParsedLine]) -> Placements {
     let mut placements = place_verified(lines);
     keep_one_parse(lines, &mut placements.by_line);
     place_by_next_line(lines, &mut placements.by_line);
-    place_by_previous_line(lines, &mut placements.by_line, placements.own_counts.len());
+    place_by_previous_line(lines, &mut placements.by_line, placements.own_container_counts.len());
     placements
 }
 
@@ -108,12 +108,12 @@ fn place_verified(lines: &[ParsedLine]) -> Placements {
 
     let mut by_line = vec![Placement::Undecided; lines.len()];
     let mut duplicate_count = 0;
-    let mut own_counts = Vec::new();
+    let mut own_container_counts = Vec::new();
     for (process, marked_lines) in processes.iter().enumerate() {
         // Each group holds the lines with one sequence number. It has several if the input repeats a line.
         let mut groups: Vec<&[MarkedLine]> = Vec::with_capacity(marked_lines.len());
         groups.extend(marked_lines.chunk_by(have_same_number));
-        own_counts.push(groups[0].iter().filter(|line| !lines[line.index].is_copy).count());
+        own_container_counts.push(groups[0].iter().filter(|line| !lines[line.index].is_lab_copy).count());
 
         for (group_index, group) in groups.iter().enumerate() {
             let original = group[0];
@@ -137,7 +137,7 @@ fn place_verified(lines: &[ParsedLine]) -> Placements {
         }
     }
 
-    Placements { by_line, duplicate_count, own_counts }
+    Placements { by_line, duplicate_count, own_container_counts }
 }
 
 /// Returns the lines sorted by node, process ID and sequence number. Leaves out the lines that have no mark or are not
@@ -250,7 +250,7 @@ fn claimed_number(line: &ParsedLine) -> Option<u64> {
 /// The latest line of a node that was not dropped.
 struct PreviousLine {
     file: u32,
-    is_copy: bool,
+    is_lab_copy: bool,
     position: Position,
 }
 
@@ -263,7 +263,7 @@ impl PreviousLine {
         }
 
         // The `lab` container's lines are parsed last, so they need not follow the node's own last line.
-        if line.mark.is_some() && line.is_copy != self.is_copy {
+        if line.mark.is_some() && line.is_lab_copy != self.is_lab_copy {
             return false;
         }
 
@@ -291,7 +291,8 @@ fn place_by_previous_line(lines: &[ParsedLine], placements: &mut [Placement], ma
         }
 
         if let Placement::Placed(position) = *placement {
-            previous_by_node.insert(line.node, PreviousLine { file: line.place.file, is_copy: line.is_copy, position });
+            previous_by_node
+                .insert(line.node, PreviousLine { file: line.place.file, is_lab_copy: line.is_lab_copy, position });
         }
     }
 }

@@ -24,7 +24,7 @@ pub struct ProcessLine {
     pub place: FilePlace,
     pub event: Arc<Event>,
     /// Whether the line is verified, that is, has a valid mark.
-    pub is_sure: bool,
+    pub is_verified: bool,
     /// Whether lines are missing directly before this one.
     pub after_hole: bool,
 }
@@ -36,7 +36,7 @@ pub struct ProcessLines {
     pub is_marked: bool,
     /// How often the input has the first line from the node's own container. It is 0 if only `lab` has the line, and
     /// can be 2 if the output of both `docker compose up` and `logs` was saved.
-    pub(super) own_count: usize,
+    pub(super) own_container_count: usize,
     /// Empty if all lines of the process are unparsable.
     pub lines: Vec<ProcessLine>,
 }
@@ -69,7 +69,7 @@ pub struct Grouped {
 /// Groups `lines` by process.
 pub fn group(mut lines: Vec<ParsedLine>) -> Grouped {
     let mut placements = place_lines(&lines);
-    let own_counts = std::mem::take(&mut placements.own_counts);
+    let own_container_counts = std::mem::take(&mut placements.own_container_counts);
     let duplicate_count = placements.duplicate_count;
     let indexes_by_process = placements.indexes_by_process();
     let is_verified = placements.into_verified_flags();
@@ -78,8 +78,8 @@ pub fn group(mut lines: Vec<ParsedLine>) -> Grouped {
     let mut holes = Vec::new();
     for (process_index, indexes) in indexes_by_process {
         // The processes that were identified by their marks have the lowest indexes.
-        let own_count = own_counts.get(process_index).copied();
-        let process = build_process(&indexes, &mut lines, &is_verified, own_count, &mut holes);
+        let own_container_count = own_container_counts.get(process_index).copied();
+        let process = build_process(&indexes, &mut lines, &is_verified, own_container_count, &mut holes);
         processes.push(process);
     }
 
@@ -87,19 +87,19 @@ pub fn group(mut lines: Vec<ParsedLine>) -> Grouped {
 }
 
 /// Moves the events at `indexes` out of `lines` into one process, and adds its missing or damaged lines to `holes`.
-/// `own_count` is `None` if the process was not identified by its marks.
+/// `own_container_count` is `None` if the process was not identified by its marks.
 fn build_process(
     indexes: &[usize],
     lines: &mut [ParsedLine],
     is_verified: &[bool],
-    own_count: Option<usize>,
+    own_container_count: Option<usize>,
     holes: &mut Vec<Hole>,
 ) -> ProcessLines {
-    let ParsedLine { node, is_copy, .. } = lines[indexes[0]];
-    let is_marked = own_count.is_some();
-    let own_count = own_count.unwrap_or(usize::from(!is_copy));
+    let ParsedLine { node, is_lab_copy, .. } = lines[indexes[0]];
+    let is_marked = own_container_count.is_some();
+    let own_container_count = own_container_count.unwrap_or(usize::from(!is_lab_copy));
     let mut builder = ProcessBuilder {
-        process: ProcessLines { node, is_marked, own_count, lines: Vec::with_capacity(indexes.len()) },
+        process: ProcessLines { node, is_marked, own_container_count, lines: Vec::with_capacity(indexes.len()) },
         holes,
         last_verified_number: 0,
         damaged_count: 0,
@@ -148,7 +148,7 @@ impl ProcessBuilder<'_> {
 
         if let Some(event) = line.event.take() {
             let after_hole = number != expected_number;
-            self.process.lines.push(ProcessLine { place, event, is_sure: true, after_hole });
+            self.process.lines.push(ProcessLine { place, event, is_verified: true, after_hole });
         }
     }
 
@@ -176,7 +176,7 @@ impl ProcessBuilder<'_> {
 
         self.is_after_unparsable_line = line.event.is_none();
         if let Some(event) = line.event.take() {
-            self.process.lines.push(ProcessLine { place, event, is_sure: false, after_hole });
+            self.process.lines.push(ProcessLine { place, event, is_verified: false, after_hole });
         }
     }
 }

@@ -42,7 +42,7 @@ const MAX_TERMINAL_WIDTH: usize = 1000;
 
 /// An error reading the input files.
 #[derive(Debug)]
-pub enum Unreadable {
+pub enum LogReadError {
     /// Reading the file with this name failed, or was stopped at a limit on the input itself.
     Io(String, io::Error),
     /// The file is not a log file. Contains its name and a description of its type.
@@ -109,18 +109,18 @@ impl LogReader {
     }
 
     /// Reads `input` to the end. `name` identifies the file in reports.
-    pub fn read(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
+    pub fn read(&mut self, name: &str, mut input: impl BufRead) -> Result<(), LogReadError> {
         self.files.push(name.to_owned());
         self.max_line_width = 0;
 
-        let head = input.fill_buf().map_err(|error| Unreadable::Io(name.to_owned(), error))?;
+        let head = input.fill_buf().map_err(|error| LogReadError::Io(name.to_owned(), error))?;
         match encoding::detect(head) {
             FileKind::Utf8 => self.read_utf8(name, input),
             FileKind::Utf16(byte_order) => {
                 let converted_to_utf8 = BufReader::new(Utf8::new(input, byte_order));
                 self.read_utf8(name, converted_to_utf8)
             }
-            FileKind::Other(description) => Err(Unreadable::NoLog(name.to_owned(), description)),
+            FileKind::Other(description) => Err(LogReadError::NoLog(name.to_owned(), description)),
         }
     }
 
@@ -149,8 +149,8 @@ impl LogReader {
         let mut logs = Logs::new(grouped.processes, memberships, grouped.holes);
         logs.files = self.files.into();
         logs.skipped = self.skipped;
-        logs.repeated = self.unmarked_duplicate_count + grouped.duplicate_count;
-        logs.run_on = self.lost_newlines_at;
+        logs.duplicate_count = self.unmarked_duplicate_count + grouped.duplicate_count;
+        logs.lost_newlines_at = self.lost_newlines_at;
         logs.event_bytes = self.memory.event_bytes;
         logs.note_lost_lines(self.files_with_notice);
         logs.has_garbled_line = has_garbled_line(&logs, &self.maybe_garbled);
@@ -176,20 +176,20 @@ impl LogReader {
 /// Returns whether a line without a valid mark is in `maybe_garbled`. A line with one is intact, however it looks.
 fn has_garbled_line(logs: &Logs, maybe_garbled: &BTreeSet<FilePlace>) -> bool {
     let changed_places = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. })).map(Hole::place);
-    let unverified_places = logs.lines.iter().filter(|line| !line.is_sure).map(|line| line.place);
+    let unverified_places = logs.lines.iter().filter(|line| !line.is_verified).map(|line| line.place);
     changed_places.chain(unverified_places).any(|place| maybe_garbled.contains(&place))
 }
 
 // Step 1: cut a file into input lines.
 impl LogReader {
     /// Reads `input` line by line. A line of more than [`MAX_LINE_BYTES`] is read in chunks.
-    fn read_utf8(&mut self, name: &str, mut input: impl BufRead) -> Result<(), Unreadable> {
+    fn read_utf8(&mut self, name: &str, mut input: impl BufRead) -> Result<(), LogReadError> {
         let mut place = FilePlace { file: self.files.len() as u32 - 1, line: 1, part: 0 };
         let mut buffer = Vec::new();
         loop {
             let free_space = (MAX_LINE_BYTES - buffer.len()) as u64;
             let result = input.by_ref().take(free_space).read_until(b'\n', &mut buffer);
-            let read_count = result.map_err(|error| Unreadable::Io(name.to_owned(), error))?;
+            let read_count = result.map_err(|error| LogReadError::Io(name.to_owned(), error))?;
             if buffer.is_empty() {
                 return self.finish_file(name);
             }
@@ -214,11 +214,11 @@ impl LogReader {
         }
     }
 
-    fn check_limits(&self, name: &str) -> Result<(), Unreadable> {
+    fn check_limits(&self, name: &str) -> Result<(), LogReadError> {
         if self.lines.len() + self.lab_container_lines.len() > MAX_LINES {
-            return Err(Unreadable::TooLong);
+            return Err(LogReadError::TooLong);
         }
-        self.memory.ensure_room().map_err(Unreadable::OutOfRoom)?;
+        self.memory.ensure_room().map_err(LogReadError::OutOfRoom)?;
 
         let reason = if self.skipped - self.skipped_before_last_line > MAX_OTHER_LINES {
             format!("too many consecutive lines that are not log lines: the limit is {MAX_OTHER_LINES}")
@@ -227,7 +227,7 @@ impl LogReader {
         } else {
             return Ok(());
         };
-        Err(Unreadable::Io(name.to_owned(), io::Error::new(io::ErrorKind::FileTooLarge, reason)))
+        Err(LogReadError::Io(name.to_owned(), io::Error::new(io::ErrorKind::FileTooLarge, reason)))
     }
 
     /// Splits `bytes` after each mark, in case several log lines have lost the newlines between them. Handles all of
@@ -248,7 +248,7 @@ impl LogReader {
         start
     }
 
-    fn finish_file(&mut self, name: &str) -> Result<(), Unreadable> {
+    fn finish_file(&mut self, name: &str) -> Result<(), LogReadError> {
         self.abandon_pending();
 
         let first_copy = self.lines.len();
@@ -263,7 +263,7 @@ impl LogReader {
         }
 
         for line in &mut self.lines[first_copy..] {
-            line.is_copy = true;
+            line.is_lab_copy = true;
         }
         Ok(())
     }
@@ -452,7 +452,7 @@ impl LogReader {
         }
 
         let event = event.map(Arc::new);
-        let line = ParsedLine { place, node, event, mark, is_copy: false };
+        let line = ParsedLine { place, node, event, mark, is_lab_copy: false };
         self.memory.add_line(&line);
         self.lines.push(line);
 

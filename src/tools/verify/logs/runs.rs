@@ -21,7 +21,7 @@ use crate::event::EventKind;
 use crate::types::NodeId;
 
 /// A process's membership in a cluster and a run.
-pub struct Belongs {
+pub struct Membership {
     /// Only lines from the same cluster can contradict each other.
     pub cluster: usize,
     /// The run in which the process is reported. Normally this equals `cluster`.
@@ -29,13 +29,13 @@ pub struct Belongs {
 }
 
 /// Returns the cluster and run of each process.
-pub fn memberships(processes: &[ProcessLines]) -> Vec<Belongs> {
+pub fn memberships(processes: &[ProcessLines]) -> Vec<Membership> {
     let clusters = find_clusters(processes);
     let appearances = first_appearances(processes);
     let known_runs = find_runs_by_cluster(processes, &clusters, &appearances);
     let runs = fill_in_runs_by_file(processes, &known_runs, &appearances);
 
-    clusters.into_iter().zip(runs).map(|(cluster, run)| Belongs { cluster, run }).collect()
+    clusters.into_iter().zip(runs).map(|(cluster, run)| Membership { cluster, run }).collect()
 }
 
 /// Where a process first appears in the input files. The order of the fields is the sort order.
@@ -128,7 +128,7 @@ impl Evidence {
             self.nodes_with_disk.insert(process.node);
         }
 
-        let lines_with_valid_mark = process.lines.iter().filter(|line| line.is_sure);
+        let lines_with_valid_mark = process.lines.iter().filter(|line| line.is_verified);
         for line in lines_with_valid_mark {
             if let EventKind::Peer { peer, disk: Some(_), .. } = line.event.kind {
                 self.nodes_with_disk.insert(peer);

@@ -1,7 +1,7 @@
 //! Tests of the reader and checker with unusual input: other programs' output, damaged lines and large numbers.
 //!
 //! A mark is the checksum tag at the end of a log line, and a `Hole` reports missing or damaged lines.
-//! `check_properties` runs the checker. Its verdict is `Broken` for a proven violation, and `Unjudged` for one that
+//! `check_properties` runs the checker. Its verdict is `Violated` for a proven violation, and `Inconclusive` for one that
 //! depends on a line without a valid mark.
 
 use std::sync::{Arc, mpsc};
@@ -247,12 +247,12 @@ fn altered_lines_prove_no_violation() {
         check_properties(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote)
     };
     let altered_text = lines.join("\n").replacen("to node_2", "to node_3", 1);
-    assert!(matches!(verdict(&altered_text), Some(Verdict::Unjudged(_))));
+    assert!(matches!(verdict(&altered_text), Some(Verdict::Inconclusive(_))));
     assert!(matches!(read(&[&altered_text]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]));
     let double_vote = with_marks(&[START, &vote(2), &vote(3)]).join("\n");
-    assert!(matches!(verdict(&double_vote), Some(Verdict::Broken(_))));
+    assert!(matches!(verdict(&double_vote), Some(Verdict::Violated(_))));
     let unmarked = format!("{START}\n{}\n{}", vote(2), vote(3));
-    assert!(matches!(verdict(&unmarked), Some(Verdict::Unjudged(_))));
+    assert!(matches!(verdict(&unmarked), Some(Verdict::Inconclusive(_))));
 }
 
 /// The verified lines after an altered START line must not continue the previous process, which had a higher term.
@@ -263,7 +263,7 @@ fn altered_start_line_begins_a_new_process() {
     let lines = [with_marks(&[START, peer, HEARTBEAT]), with_marks(&[&[&*restart][..], &[peer; 8]].concat())];
     let logs = read(&[&lines.concat().join("\n").replace("new disk 0000", "new disk 1111")]);
     assert!(matches!(logs.holes[..], [Hole::Changed { place: FilePlace { line: 4, .. }, .. }]), "{:?}", logs.holes);
-    assert_eq!(check_properties(&logs).verdicts[&Property::TermsGrow], Verdict::Holds(12));
+    assert_eq!(check_properties(&logs).verdicts[&Property::MonotonicTerm], Verdict::Holds(12));
 }
 
 /// Large numbers in a line cause no large allocations, and the run time is linear in the number of lines.
@@ -310,7 +310,7 @@ fn first_decreasing_term_in_a_log_is_a_violation() {
         thread::spawn(move || _ = sender.send(check_properties(&logs)));
         let verdicts = receiver.recv_timeout(Duration::from_secs(30)).expect("the check must end").verdicts;
         let violating_line = match &verdicts[&Property::LogMatching] {
-            Verdict::Broken(violation) => Some(violation.line),
+            Verdict::Violated(violation) => Some(violation.line),
             _ => None,
         };
         // Line 0 is START, so the second term of the pair at `position` is on line `position + 2`.
@@ -373,7 +373,7 @@ fn node_with_new_disk_is_a_different_candidate() {
             "12:01:08.000 node_2 t2  CANDIDATE VOTE       voted for node_2 (itself): 1 of 3",
         ]);
         let verdicts = check_properties(&read(&[&voter.join("\n"), &candidate.join("\n")])).verdicts;
-        let is_violated = matches!(verdicts[&Property::UpToDateVote], Verdict::Broken(_));
+        let is_violated = matches!(verdicts[&Property::UpToDateVote], Verdict::Violated(_));
         assert_eq!(is_violated, expect_violation, "disk {disk}: {verdicts:?}");
     }
 }

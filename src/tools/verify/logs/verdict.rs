@@ -1,7 +1,7 @@
 //! Checks the complete log output of a cluster, and returns a verdict for each Raft property.
 //!
 //! An [`Audit`] finds the violations in the lines of one cluster. This file passes the lines to it, and decides what a
-//! violation proves. A line is *verified* (`is_sure`) if the checksum at its end is valid. An unverified line may have
+//! violation proves. A line is *verified* (`is_verified`) if the checksum at its end is valid. An unverified line may have
 //! been edited, so a violation that depends on one proves nothing. There are therefore two passes: a violation in the
 //! verified lines alone is proven, and one that appears only with all lines is inconclusive.
 
@@ -22,9 +22,9 @@ pub enum Verdict {
     /// The log output contains no event that the property applies to.
     NotSeen,
     /// Inconclusive: a violation was found, but it depends on an unverified line, which may have been edited.
-    Unjudged(Broken),
+    Inconclusive(ViolationReport),
     /// The property is violated.
-    Broken(Broken),
+    Violated(ViolationReport),
 }
 
 impl Verdict {
@@ -36,14 +36,14 @@ impl Verdict {
 
 /// The first violation of a property. `line` and `earlier` are indexes into [`Logs::lines`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct ViolationReport {
     /// The explanation for the user.
-    pub why: String,
+    pub reason: String,
     pub line: usize,
     /// The line that `line` contradicts, or `None` if `line` is a violation by itself.
     pub earlier: Option<usize>,
     /// The number of further violations.
-    pub more: usize,
+    pub further_count: usize,
 }
 
 /// The verdicts on all properties.
@@ -53,25 +53,25 @@ pub struct Verdicts {
 }
 
 impl Verdicts {
-    /// Returns whether no property is proven to be violated ([`Verdict::Broken`]).
+    /// Returns whether no property is proven to be violated ([`Verdict::Violated`]).
     pub fn holds(&self) -> bool {
-        !self.verdicts.values().any(|verdict| matches!(verdict, Verdict::Broken(_)))
+        !self.verdicts.values().any(|verdict| matches!(verdict, Verdict::Violated(_)))
     }
 
-    /// Returns the properties with an inconclusive verdict ([`Verdict::Unjudged`]), each with its first violation.
-    pub fn inconclusive(&self) -> impl Iterator<Item = (Property, &Broken)> {
+    /// Returns the properties with an inconclusive verdict ([`Verdict::Inconclusive`]), each with its first violation.
+    pub fn inconclusive(&self) -> impl Iterator<Item = (Property, &ViolationReport)> {
         self.verdicts.iter().filter_map(|(property, verdict)| match verdict {
-            Verdict::Unjudged(broken) => Some((*property, broken)),
+            Verdict::Inconclusive(report) => Some((*property, report)),
             _ => None,
         })
     }
 }
 
 /// Checks all properties. Only verified lines can prove a violation. A violation that depends on an unverified line is
-/// reported as [`Verdict::Unjudged`].
+/// reported as [`Verdict::Inconclusive`].
 pub fn check_properties(logs: &Logs) -> Verdicts {
     let lines = &logs.lines;
-    let are_all_verified = lines.iter().all(|line| line.is_sure);
+    let are_all_verified = lines.iter().all(|line| line.is_verified);
 
     let mut in_verified_lines = run_audits(lines, Scope::VerifiedLines);
     // If all lines are verified, a second pass would find nothing new.
@@ -84,9 +84,9 @@ pub fn check_properties(logs: &Logs) -> Verdicts {
         let suspected = in_all_lines.violations.remove(&property);
 
         let verdict = if let Some(violations) = proven {
-            Verdict::Broken(violations.into_broken(lines))
+            Verdict::Violated(violations.into_report(lines))
         } else if let Some(violations) = suspected {
-            Verdict::Unjudged(violations.into_broken(lines))
+            Verdict::Inconclusive(violations.into_report(lines))
         } else {
             let check_count = check_counts.get(&property).copied().unwrap_or(0);
             Verdict::without_violation(check_count)
@@ -128,12 +128,12 @@ fn run_audits(lines: &[LogLine], scope: Scope) -> Findings {
 /// Tells `audit` about any restart or gap before `line`, and then has it check the line if that is in `scope`.
 fn audit_line(audit: &mut Audit, line: &LogLine, scope: Scope) -> Vec<Violation> {
     let node = line.event.node;
-    let is_in_scope = scope == Scope::AllLines || line.is_sure;
+    let is_in_scope = scope == Scope::AllLines || line.is_verified;
 
-    // `is_first` marks the first available line of a process. The audit notices a new process by itself only if it
+    // `is_first_of_process` marks the first available line of a process. The audit notices a new process by itself only if it
     // sees START.
     let sees_start_line = is_in_scope && matches!(line.event.kind, EventKind::Start { .. });
-    if line.is_first && !sees_start_line {
+    if line.is_first_of_process && !sees_start_line {
         audit.end_process(node);
     } else if line.after_hole {
         audit.record_gap(node);
@@ -180,10 +180,10 @@ struct Violations {
 }
 
 impl Violations {
-    fn into_broken(self, lines: &[LogLine]) -> Broken {
+    fn into_report(self, lines: &[LogLine]) -> ViolationReport {
         let line = index_of(&self.first.event, lines).unwrap_or(0);
         let earlier = self.first.earlier.and_then(|event| index_of(&event, lines));
-        Broken { why: self.first.why, line, earlier, more: self.further_count }
+        ViolationReport { reason: self.first.reason, line, earlier, further_count: self.further_count }
     }
 }
 
