@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use super::questions::{self, Lines};
+use super::queries::{self, Lines};
 use crate::raft::{LocalReadError, Raft};
 use crate::store::KvStore;
 use crate::wire::client::{Answer, Request};
@@ -24,10 +24,10 @@ impl LocalReads {
     /// the last contact with a leader or, on a leader, with a majority.
     pub fn page(&mut self, request: &Request, raft: &Raft, store: &KvStore, since_contact: Option<Duration>) -> Lines {
         if let Some(error) = raft.local_read_error() {
-            return questions::single_line(refusal_for(error));
+            return queries::single_line(refusal_for(error));
         }
         if store.last_applied() >= raft.known_committed() {
-            return questions::page(request, store, since_contact);
+            return queries::page(request, store, since_contact);
         }
 
         // The store is behind, so read from a copy. Keep the existing copy only if it is still ahead of the store.
@@ -38,7 +38,7 @@ impl LocalReads {
         for entry in raft.committed_after(store_copy.last_applied()) {
             store_copy.apply(entry);
         }
-        questions::page(request, store_copy, since_contact)
+        queries::page(request, store_copy, since_contact)
     }
 
     /// Removes and returns the copy if the store has caught up with it. Freeing a large copy takes time, so the caller

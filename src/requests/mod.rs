@@ -10,11 +10,11 @@
 //! - A linearizable read is answered after a majority has confirmed that this node was still the leader when the read
 //!   arrived (thesis §6.4).
 //!
-//! Other requests, such as `status` or a read marked `local`, never become pending. [`questions`] and `local_reads`
+//! Other requests, such as `status` or a read marked `local`, never become pending. [`queries`] and `local_reads`
 //! answer them from this node's own state, and [`slow_disk`] answers `status` during a slow disk sync.
 
 pub(crate) mod local_reads;
-pub mod questions;
+pub mod queries;
 pub mod slow_disk;
 
 use std::collections::BTreeMap;
@@ -55,9 +55,9 @@ struct Pending<C> {
 /// The routing decision for a submitted request, returned by [`Requests::submit`].
 pub enum Routing<C> {
     /// The algorithm must process the request: pass it this input. The request is now pending.
-    Algorithm(Input),
+    Raft(Input),
     /// The node can answer the request directly from its own state.
-    Node(Request, C),
+    Local(Request, C),
 }
 
 /// The response to a pending request.
@@ -83,7 +83,7 @@ impl<C> Response<C> {
 /// A line of log output with the event type CLIENT, which reports the outcome of a request.
 pub struct ClientLine {
     /// The deduplication key. Lines with the same key are counted instead of repeated.
-    pub about: String,
+    pub dedup_key: String,
     pub text: String,
 }
 
@@ -91,9 +91,9 @@ impl ClientLine {
     /// Builds a line such as `append "SET 5" refused: no majority has answered for 6.001 s`.
     fn without_majority(request: &Request, outcome: &str, silence: Duration) -> ClientLine {
         // The key leaves out the time, so that retries count as repeats.
-        let about = format!("{} {outcome}", describe(request));
-        let text = format!("{about}: {}", Reason::QuorumLost { quiet: silence });
-        ClientLine { about, text }
+        let dedup_key = format!("{} {outcome}", describe(request));
+        let text = format!("{dedup_key}: {}", Reason::QuorumLost { quiet: silence });
+        ClientLine { dedup_key, text }
     }
 }
 
@@ -106,7 +106,7 @@ impl<C> Pending<C> {
     /// Builds a response with a line of log output, which shows the request and its `outcome`.
     fn respond_and_log(self, answer: Answer, outcome: impl Display) -> Response<C> {
         let text = self.log_text(outcome);
-        let line = ClientLine { about: text.clone(), text };
+        let line = ClientLine { dedup_key: text.clone(), text };
         Response { client: self.client, request: self.request, answer, line: Some(line) }
     }
 
@@ -124,7 +124,7 @@ impl<C> Pending<C> {
         // The text names the entry, which is another one for each retry. The key has the same text with a fixed id, so
         // that retries count as repeats.
         let dedup_key = self.log_text(NotLeader::LeadershipLost { id: EntryId::ZERO });
-        let line = ClientLine { about: dedup_key, text };
+        let line = ClientLine { dedup_key, text };
 
         Response { client: self.client, request: self.request, answer, line: Some(line) }
     }
@@ -153,12 +153,12 @@ impl<C> Requests<C> {
             }
             Request::Readmit { node } => Input::Readmit { token, node: *node },
             request if request.is_linearizable_read() => Input::Read { token },
-            _ => return Routing::Node(request, client),
+            _ => return Routing::Local(request, client),
         };
 
         self.last_token = token;
         self.pending.insert(token, Pending { client, request, submitted_at: now });
-        Routing::Algorithm(input)
+        Routing::Raft(input)
     }
 
     pub fn is_pending(&self, token: Token) -> bool {
@@ -195,7 +195,7 @@ impl<C> Requests<C> {
 
     /// Returns the response for an entry that the state machine has applied with this `outcome`. Returns `None` if no
     /// client waits for it here, for example because the request went to another node, or has timed out.
-    pub fn applied(&mut self, token: Option<Token>, outcome: Applied) -> Option<Response<C>> {
+    pub fn on_applied(&mut self, token: Option<Token>, outcome: Applied) -> Option<Response<C>> {
         let token = token?;
         let pending = self.pending.remove(&token)?;
 
@@ -217,7 +217,7 @@ impl<C> Requests<C> {
     }
 
     /// Removes and returns a pending read, once a majority has confirmed this node's leadership. The caller then
-    /// answers it with [`questions::page`]. All entries that were committed before the read arrived must already be
+    /// answers it with [`queries::page`]. All entries that were committed before the read arrived must already be
     /// applied.
     pub fn take_confirmed_read(&mut self, token: Token) -> Option<(Request, C)> {
         let pending = self.pending.remove(&token)?;
@@ -225,7 +225,7 @@ impl<C> Requests<C> {
     }
 
     /// Returns the response for a request that the algorithm refused, or `None` if the request has already timed out.
-    pub fn refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
+    pub fn on_refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
         let pending = self.pending.remove(&token)?;
 
         let response = match refusal {
@@ -305,7 +305,7 @@ mod tests {
         let mut requests = Requests::new(Cluster::of_size(3).unwrap());
         requests.submit(Request::Append { session: None, text: text.into() }, (), Duration::ZERO);
 
-        let response = requests.refused(requests.last_token, Refusal::OutcomeUnknown { id }).unwrap();
+        let response = requests.on_refused(requests.last_token, Refusal::OutcomeUnknown { id }).unwrap();
         response.line.unwrap()
     }
 
@@ -316,7 +316,7 @@ mod tests {
         let other_request = unknown_line("b", EntryId::new(5, 3));
 
         assert_eq!(retry.text, "append \"a\" answered unknown: leadership was lost before 6@4 was committed");
-        assert_eq!(retry.about, first.about);
-        assert_ne!(other_request.about, first.about);
+        assert_eq!(retry.dedup_key, first.dedup_key);
+        assert_ne!(other_request.dedup_key, first.dedup_key);
     }
 }

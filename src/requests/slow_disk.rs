@@ -13,7 +13,7 @@ use crate::wire::client::{NodeStatus, SLOW_SYNC};
 
 /// Once a sync has run for this long, the requests that need neither the log nor the stored data (`status`, `session`
 /// and `faults`) are answered without the raft loop.
-pub const SYNC_PATIENCE: Duration = Duration::from_millis(100);
+pub const MAX_SYNC_WAIT: Duration = Duration::from_millis(100);
 /// The minimum interval between warnings about a slow sync.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -50,12 +50,12 @@ impl CurrentSync {
         }
     }
 
-    /// If the sync has been running for at least [`SYNC_PATIENCE`], returns the status from before it, with the times
+    /// If the sync has been running for at least [`MAX_SYNC_WAIT`], returns the status from before it, with the times
     /// brought up to date.
     pub fn status(&self, now: Duration) -> Option<NodeStatus> {
         let sync = self.running.as_ref()?;
         let elapsed = self.elapsed(now);
-        if elapsed < SYNC_PATIENCE {
+        if elapsed < MAX_SYNC_WAIT {
             return None;
         }
 

@@ -5,7 +5,7 @@
 use super::commands::Interpreter;
 use crate::raft::Raft;
 use crate::requests::local_reads::LocalReads;
-use crate::requests::questions::{self, Metrics};
+use crate::requests::queries::{self, Metrics};
 use crate::store::KvStore;
 use crate::wire::client::{Answer, Request};
 use crate::wire::peer;
@@ -47,7 +47,7 @@ fn local_read(raft: &Raft, store: &KvStore) -> String {
 
 /// The nodes that the reply to `client status` lists as untrusted, for example because they have lost their data.
 fn untrusted(raft: &Raft, store: &KvStore) -> String {
-    let status = questions::status(raft, store, &Metrics::default());
+    let status = queries::status(raft, store, &Metrics::default());
     let nodes = status.untrusted.unwrap_or_default();
     let items = nodes.iter().map(|(id, reason)| format!("{id} {reason}"));
     format!("lists as untrusted: {}", join_or(items, "nobody"))

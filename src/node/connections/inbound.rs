@@ -12,8 +12,8 @@ use crate::node::inbox::{Incoming, ReplyTo};
 use crate::node::limits::{LINE_BUDGET_BYTES, PAGE_PERMITS};
 use crate::node::replies::reply::Reply;
 use crate::node::shared::Shared;
-use crate::requests::questions;
-use crate::requests::slow_disk::SYNC_PATIENCE;
+use crate::requests::queries;
+use crate::requests::slow_disk::MAX_SYNC_WAIT;
 use crate::text::random::Random;
 use crate::text::unpoisoned;
 use crate::wire::client::{Answer, ErrorCode, Request};
@@ -107,7 +107,7 @@ impl Connection {
     }
 
     /// Sends a request to the raft loop and waits for the reply. If the loop is blocked in a disk sync for longer than
-    /// [`SYNC_PATIENCE`], builds the reply without it.
+    /// [`MAX_SYNC_WAIT`], builds the reply without it.
     fn call_or_answer_during_sync(&self, request: &Request) -> io::Result<Reply> {
         if let Some(reply) = self.reply_during_sync(request) {
             return Ok(reply);
@@ -118,7 +118,7 @@ impl Connection {
         self.node.inbox.push(Incoming::Request { request: request.clone(), reply_to: ReplyTo::Thread(sender) });
 
         loop {
-            match receiver.recv_timeout(SYNC_PATIENCE) {
+            match receiver.recv_timeout(MAX_SYNC_WAIT) {
                 Ok(reply) => return Ok(reply),
                 Err(RecvTimeoutError::Timeout) => self.node.pause_gate.wait_if_paused(),
                 Err(disconnected) => return Err(io::Error::other(disconnected)),
@@ -142,7 +142,7 @@ impl Connection {
             Request::Session => {
                 // A client ID consists of the last applied index and a random number.
                 let nonce = Random::from_os().next_u64();
-                questions::session(status.applied, nonce).into()
+                queries::session(status.applied, nonce).into()
             }
             Request::Faults => faults::list_active(&self.node),
             // This is `Request::Status`.

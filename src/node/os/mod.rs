@@ -20,7 +20,7 @@ use super::shared::Shared;
 use crate::disk::{CheckError, DiskError, LogPrefix, Published, ReceivedSnapshot, SnapshotFile, Wal, WrittenSnapshot};
 use crate::event::Event;
 use crate::raft::ready::{HeartbeatTimer, Input};
-use crate::requests::questions::Metrics;
+use crate::requests::queries::Metrics;
 use crate::settings::node::Settings;
 use crate::store::KvStore;
 use crate::text::unpoisoned;
@@ -82,9 +82,9 @@ impl Io for Os {
             uptime: self.node.clock.uptime(),
             log_bytes: self.wal.log_bytes(),
             syncs: self.wal.syncs(),
-            sent: traffic.iter().map(|totals| totals.messages).sum(),
+            sent_messages: traffic.iter().map(|totals| totals.messages).sum(),
             sent_bytes: traffic.iter().map(|totals| totals.bytes).sum(),
-            entries: self.wal.entries_appended(),
+            entries_appended: self.wal.entries_appended(),
             ..Metrics::default()
         }
     }

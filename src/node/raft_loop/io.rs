@@ -12,7 +12,7 @@ use crate::event::Event;
 use crate::node::inbox::Incoming;
 use crate::node::replies::reply::Reply;
 use crate::raft::ready::HeartbeatTimer;
-use crate::requests::questions::Metrics;
+use crate::requests::queries::Metrics;
 use crate::store::KvStore;
 use crate::types::message::{Message, SendChunk, StoreChunk};
 use crate::types::{DiskId, Hello, NodeId, Record, SnapshotMeta};

@@ -3,7 +3,7 @@
 
 use std::sync::mpsc::Sender;
 
-use crate::requests::questions::Lines;
+use crate::requests::queries::Lines;
 use crate::wire::client::Answer;
 
 pub enum Reply {

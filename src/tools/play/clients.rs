@@ -49,9 +49,9 @@ impl VirtualCluster {
             self.trace.push(TraceItem::Client { at: now, request: label.clone(), answer: None });
 
             match self.node(id).requests.submit(request, label, now) {
-                Routing::Algorithm(input) => inputs.push(input),
+                Routing::Raft(input) => inputs.push(input),
                 // A request that a real node answers without the algorithm, such as `status`, is not simulated.
-                Routing::Node(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
+                Routing::Local(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
             }
         }
         self.handle_inputs(id, inputs)
@@ -59,7 +59,7 @@ impl VirtualCluster {
 
     /// Replies to a request that the algorithm has rejected.
     pub fn refuse(&mut self, id: NodeId, token: Token, refusal: Refusal) {
-        let Some(response) = self.node(id).requests.refused(token, refusal) else { return };
+        let Some(response) = self.node(id).requests.on_refused(token, refusal) else { return };
 
         let text = summarize_reply(&response, None);
         let not_leader = match response.answer {
@@ -74,7 +74,7 @@ impl VirtualCluster {
     pub fn apply(&mut self, id: NodeId, committed: Committed) {
         let node = self.node(id);
         let applied = node.store.apply(&committed.entry);
-        let Some(response) = node.requests.applied(committed.token, applied) else { return };
+        let Some(response) = node.requests.on_applied(committed.token, applied) else { return };
 
         let text = summarize_reply(&response, Some(applied));
         let appended_entry = if let Applied::Ok(entry_id) = applied { Some(entry_id) } else { None };

@@ -4,12 +4,12 @@
 //! disk, and a client must be able to tell a slow node from a frozen one. So the thread answers some requests itself:
 //!
 //! - `Disk`, which asks how long the current sync has taken: always.
-//! - `Status`, and `Session`, which asks for a new session id: once a sync has lasted for [`SYNC_PATIENCE`].
+//! - `Status`, and `Session`, which asks for a new session id: once a sync has lasted for [`MAX_SYNC_WAIT`].
 
 use super::{ClientEvent, ProductionClient, SentRequest, Socket};
 use crate::node::inbox::Incoming;
-use crate::requests::questions;
-use crate::requests::slow_disk::SYNC_PATIENCE;
+use crate::requests::queries;
+use crate::requests::slow_disk::MAX_SYNC_WAIT;
 use crate::session::no_answer::NoAnswerKind;
 use crate::simulation::checker::CheckResult;
 use crate::simulation::profile::{from_production_time, to_production_time};
@@ -44,7 +44,7 @@ impl World {
         } else {
             // The node is paused, or the loop is busy but not yet in a long sync. Decide again later.
             let remaining_pause = self.nodes[socket.node].paused_until.saturating_sub(self.now);
-            let retry_delay = remaining_pause.max(from_production_time(SYNC_PATIENCE));
+            let retry_delay = remaining_pause.max(from_production_time(MAX_SYNC_WAIT));
             let sent = SentRequest { socket, sequence_number, request };
             self.schedule_client_event(retry_delay, ClientEvent::Request(sent));
         }
@@ -64,10 +64,10 @@ impl World {
             return Some(Answer::Disk { syncing: node.sync.elapsed(now) });
         }
 
-        // This is `None` unless a sync has been running for `SYNC_PATIENCE`.
+        // This is `None` unless a sync has been running for `MAX_SYNC_WAIT`.
         let status_before_sync = node.sync.status(now)?;
         if matches!(request, Request::Session) {
-            Some(questions::session(status_before_sync.applied, self.rng.next_u64()))
+            Some(queries::session(status_before_sync.applied, self.rng.next_u64()))
         } else {
             Some(Answer::Status(Box::new(status_before_sync)))
         }

@@ -21,20 +21,20 @@ pub type Lines = Box<dyn Iterator<Item = Answer> + Send>;
 #[derive(Default)]
 pub struct Metrics {
     /// Time since the last contact with a leader or, on a leader, with a majority.
-    pub heard: Option<Duration>,
+    pub since_contact: Option<Duration>,
     pub uptime: Duration,
     /// The size on disk of the log that no snapshot covers yet.
     pub log_bytes: u64,
     /// The number of log syncs since startup.
     pub syncs: u64,
     /// The number of messages sent to peers since startup.
-    pub sent: u64,
+    pub sent_messages: u64,
     pub sent_bytes: u64,
     /// The number of entries written to the log since startup.
-    pub entries: u64,
+    pub entries_appended: u64,
     pub entries_per_second: u64,
     /// The recent peak number of messages and requests queued for one iteration of the raft loop.
-    pub queue: u64,
+    pub max_inbox_len: u64,
     /// Whether the node rejects all reads and writes.
     pub busy: bool,
 }
@@ -64,16 +64,16 @@ pub fn status(raft: &Raft, store: &KvStore, metrics: &Metrics) -> NodeStatus {
         keys: store.key_count() as u64,
         peers: raft.connections(),
         progress: raft.progress(),
-        heard: metrics.heard,
+        heard: metrics.since_contact,
         size: hello.size,
         uptime: metrics.uptime,
         syncs: metrics.syncs,
-        sent: metrics.sent,
+        sent: metrics.sent_messages,
         untrusted: Some(untrusted),
-        entries: Some(metrics.entries),
+        entries: Some(metrics.entries_appended),
         entries_per_second: Some(metrics.entries_per_second),
         sent_bytes: Some(metrics.sent_bytes),
-        queue: Some(metrics.queue),
+        queue: Some(metrics.max_inbox_len),
         // The raft loop cannot answer during a sync. `slow_disk.rs` does that.
         syncing: Some(Duration::ZERO),
         election_timeout: Some(raft.election_timeout()),
