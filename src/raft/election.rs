@@ -174,7 +174,7 @@ impl Raft {
         // "Send RequestVote RPCs to all other servers."
         for peer in self.peers() {
             // Extension (`trust.rs`): this becomes the `disk` of `on_request_vote`. Normally it is `None`.
-            let voter_disk = self.trust.readmitted_with(peer, term);
+            let voter_disk = self.trust.readmitted_disk_of(peer, term);
             self.send(peer, Body::RequestVote { last: self.log.last(), voter_disk });
         }
 

@@ -11,7 +11,7 @@
 
 use std::collections::VecDeque;
 
-use crate::trust::DiskEntries;
+use crate::trust::Registrations;
 use crate::types::checksum::chain_entry;
 use crate::types::{Command, Entry, EntryId, Index, Persistent, Record, Term};
 
@@ -26,7 +26,7 @@ pub struct Log {
     /// `checksums[i]` is the running checksum up to `entries[i]`.
     checksums: VecDeque<u32>,
     /// Copies of the few registrations in `entries`, by index, so that they are found without a search.
-    registrations: DiskEntries,
+    registrations: Registrations,
     /// The entries up to this index were loaded at startup, and have not been replaced since. Those that are committed
     /// in one step share one printed line (`report.rs`).
     recovered_index: Index,
@@ -81,7 +81,7 @@ impl Log {
     }
 
     /// Returns the registrations after the base.
-    pub fn registrations(&self) -> &DiskEntries {
+    pub fn registrations(&self) -> &Registrations {
         &self.registrations
     }
 

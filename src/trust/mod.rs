@@ -48,7 +48,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::event::advice::{LOST_MAJORITY_HELP, lost_disk_help, readmit_commands};
 use crate::types::message::{Body, Message};
 use crate::types::{DiskId, Distrust, Hello, Identity, NodeId, Term, majority};
-pub use registry::DiskEntries;
+pub use registry::Registrations;
 use registry::Registry;
 pub use rules::TrustRules;
 
@@ -80,11 +80,11 @@ pub(crate) enum SenderTrust {
     Trusted,
     /// The sender is trusted, but with another disk than before. Queued replies to its old process must be dropped.
     Replaced,
-    /// The sender is not trusted. `complaint` is an error message to log. `refuse` is the sender's registered disk, if
+    /// The sender is not trusted. `error` is an error message to log. `registered_disk` is the sender's registered disk, if
     /// the caller must send a refusal.
     Untrusted {
-        complaint: Option<String>,
-        refuse: Option<DiskId>,
+        error: Option<String>,
+        registered_disk: Option<DiskId>,
     },
 }
 
@@ -92,13 +92,13 @@ pub(crate) enum SenderTrust {
 #[derive(Debug)]
 pub(crate) enum Readmission {
     /// The request is accepted: readmit the node with this disk.
-    With(DiskId),
+    Accept(DiskId),
     /// This node is not the leader, so the client must be redirected.
-    AskLeader,
+    NotLeader,
     /// There is nothing to do, because the node to readmit is already trusted, or is not connected.
-    NotRefused,
+    NothingToReadmit,
     /// The node cannot be readmitted, for the given reason.
-    Cannot(String),
+    Reject(String),
 }
 
 impl Trust {
@@ -129,12 +129,12 @@ impl Trust {
     }
 
     /// Returns the registered disks, according to `identity` and the uncommitted entries in `log`.
-    fn registry<'a>(&'a self, log: &'a DiskEntries) -> Registry<'a> {
-        Registry { committed: &self.identity, log, rules: self.rules }
+    fn registry<'a>(&'a self, registrations: &'a Registrations) -> Registry<'a> {
+        Registry { committed: &self.identity, registrations, rules: self.rules }
     }
 
     /// Returns `Ok` if the hello alone shows that its sender is trusted.
-    fn check_hello(&self, hello: &Hello, log: &DiskEntries) -> Result<(), Distrust> {
+    fn check_hello(&self, hello: &Hello, log: &Registrations) -> Result<(), Distrust> {
         self.registry(log).check_disk(hello, UNKNOWN_LOG_TERM)
     }
 }
@@ -143,7 +143,7 @@ impl Trust {
 impl Trust {
     /// Checks whether the sender of a message is trusted, and records its hello. `message` is `None` if only the hello
     /// has arrived, or if the message is still incomplete.
-    pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &DiskEntries) -> SenderTrust {
+    pub fn check_sender(&mut self, from: &Hello, message: Option<&Message>, log: &Registrations) -> SenderTrust {
         let log_term = message.map_or(UNKNOWN_LOG_TERM, Message::proven_log_term);
         let reason = match self.registry(log).check_disk(from, log_term) {
             Ok(()) => return self.record_trusted_sender(from),
@@ -153,13 +153,13 @@ impl Trust {
 
         // A pending Readmit is no error, so the sender is ignored silently.
         if reason == Distrust::BeingReadmitted {
-            return SenderTrust::Untrusted { complaint: None, refuse: None };
+            return SenderTrust::Untrusted { error: None, registered_disk: None };
         }
 
         // Never answer a refusal with a refusal, or two nodes could exchange them forever.
         let is_refusal = message.is_some_and(|message| matches!(message.body, Body::Refused { .. }));
         let disk = if is_refusal { None } else { self.registry(log).disk_of(from.node) };
-        SenderTrust::Untrusted { complaint: Some(self.untrusted_error(from, reason)), refuse: disk }
+        SenderTrust::Untrusted { error: Some(self.untrusted_error(from, reason)), registered_disk: disk }
     }
 
     fn record_trusted_sender(&mut self, hello: &Hello) -> SenderTrust {
@@ -206,13 +206,13 @@ impl Trust {
     }
 
     /// Returns the nodes that the answer to `status` lists as untrusted, each with the reason.
-    pub fn untrusted(&self, log: &DiskEntries) -> Vec<(NodeId, Distrust)> {
+    pub fn untrusted(&self, log: &Registrations) -> Vec<(NodeId, Distrust)> {
         let nodes = (1..=self.local.size).map(NodeId);
         nodes.filter_map(|node| Some((node, self.reason_to_list(node, log)?))).collect()
     }
 
     /// Besides the ignored nodes, `status` lists those that are not registered yet, or not completely readmitted.
-    fn reason_to_list(&self, node: NodeId, log: &DiskEntries) -> Option<Distrust> {
+    fn reason_to_list(&self, node: NodeId, log: &Registrations) -> Option<Distrust> {
         if let Some(hello) = self.untrusted_hellos.get(&node) {
             return self.check_hello(hello, log).err();
         }
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_late_hello_does_not_undo_a_readmission() {
-        let (readmit, log) = (EntryId::new(2, 1), DiskEntries::new());
+        let (readmit, log) = (EntryId::new(2, 1), Registrations::new());
         let (old_hello, new_hello) = (hello(2, CLUSTER, EntryId::ZERO), hello(2, CLUSTER, readmit));
         let mut trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO, readmit]));
         trust.check_sender(&old_hello, None, &log);
@@ -321,14 +321,14 @@ mod tests {
     fn only_a_member_of_the_cluster_can_claim_a_readmission() {
         for (cluster, is_trusted) in [(CLUSTER, true), (None, false)] {
             let mut trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2]));
-            let result = trust.check_sender(&other_disk(cluster, EntryId::new(5, 1)), None, &DiskEntries::new());
+            let result = trust.check_sender(&other_disk(cluster, EntryId::new(5, 1)), None, &Registrations::new());
             assert_eq!(matches!(result, SenderTrust::Trusted), is_trusted, "{result:?}");
         }
     }
 
     #[test]
     fn a_readmitted_peer_counts_towards_the_majority_before_its_next_hello() {
-        let (mut trust, log) = (trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2])), DiskEntries::new());
+        let (mut trust, log) = (trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2])), Registrations::new());
         trust.check_sender(&other_disk(None, EntryId::ZERO), None, &log);
         assert!(!trust.has_trusted_majority());
 
@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn a_refusal_ends_when_its_sender_has_another_disk() {
-        let (mut trust, log) = (trust_of_node_1(Identity::default()), DiskEntries::new());
+        let (mut trust, log) = (trust_of_node_1(Identity::default()), Registrations::new());
         trust.check_sender(&hello(2, None, EntryId::ZERO), None, &log);
         trust.on_refusal(NodeId(2), DiskId(99), &log);
         assert!(trust.may_vote_in(1, &log).is_err());
@@ -353,14 +353,14 @@ mod tests {
     fn a_refusal_is_not_logged_if_the_own_log_says_the_same() {
         let local = other_disk(None, EntryId::ZERO);
         let mut trust = Trust::new(local, identity(CLUSTER, [EntryId::ZERO; 2]), &Paper);
-        assert_eq!(trust.on_refusal(NodeId(1), DiskId(2), &DiskEntries::new()), None);
+        assert_eq!(trust.on_refusal(NodeId(1), DiskId(2), &Registrations::new()), None);
     }
 
     #[test]
     fn a_readmitted_vote_counts_only_in_later_terms() {
         let trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO, EntryId::new(9, 2)]));
         assert_eq!([1, 2, 3].map(|term| trust.vote_counts(NodeId(2), term)), [false, false, true]);
-        assert_eq!([2, 3].map(|term| trust.readmitted_with(NodeId(2), term)), [None, Some(DiskId(2))]);
+        assert_eq!([2, 3].map(|term| trust.readmitted_disk_of(NodeId(2), term)), [None, Some(DiskId(2))]);
     }
 
     #[test]
@@ -370,13 +370,13 @@ mod tests {
         let readmit = Entry { id: EntryId::new(2, 1), command: Command::Readmit { node: NodeId(2), disk: DiskId(22) } };
         trust.check_sender(&hello(2, CLUSTER, EntryId::ZERO), None, &[(2, readmit)].into());
 
-        let decision = trust.decide_readmission(NodeId(2), true, &DiskEntries::new());
-        assert!(matches!(decision, Readmission::NotRefused), "{decision:?}");
+        let decision = trust.decide_readmission(NodeId(2), true, &Registrations::new());
+        assert!(matches!(decision, Readmission::NothingToReadmit), "{decision:?}");
     }
 
     #[test]
     fn a_peer_that_has_joined_another_cluster_is_not_registered() {
-        let (mut trust, log) = (trust_of_node_1(Identity::default()), DiskEntries::new());
+        let (mut trust, log) = (trust_of_node_1(Identity::default()), Registrations::new());
         trust.check_sender(&hello(2, None, EntryId::ZERO), None, &log);
         assert_eq!(trust.disks_to_register(&log), first_registration(&[1, 2]));
         trust.check_sender(&hello(2, Some(ClusterId(99)), EntryId::ZERO), None, &log);
@@ -387,12 +387,12 @@ mod tests {
     #[test]
     fn disks_from_format_1_are_registered_after_an_upgrade() {
         let trust = trust_of_node_1(identity(None, [EntryId::ZERO; 2]));
-        assert_eq!(trust.disks_to_register(&DiskEntries::new()), first_registration(&[1, 2]));
+        assert_eq!(trust.disks_to_register(&Registrations::new()), first_registration(&[1, 2]));
     }
 
     #[test]
     fn only_its_own_readmission_makes_a_node_forget_a_refusal() {
-        let (leader, log) = (Some(NodeId(2)), DiskEntries::new());
+        let (leader, log) = (Some(NodeId(2)), Registrations::new());
         let mut trust = trust_of_node_1(identity(CLUSTER, [EntryId::ZERO; 2]));
         trust.on_refusal(NodeId(2), DiskId(99), &log);
         trust.update_identity(identity(CLUSTER, [EntryId::ZERO, EntryId::new(2, 1)]), &log);

@@ -16,7 +16,7 @@
 //! | this node's own readmission is committed | all | `forget_refusals` |
 //! | this node has caught up with a leader, even a deposed one | all | `forget_refusals` |
 
-use super::{DiskEntries, Trust};
+use super::{Registrations, Trust};
 use crate::event::Reason;
 use crate::event::advice::{lost_disk_help, readmit_commands};
 use crate::types::{DiskId, Hello, NodeId, Term};
@@ -34,7 +34,7 @@ pub struct DiskRefusal {
 impl Trust {
     /// Handles a refusal from `peer`, which expects this node to have `expected_disk`. Returns `None` if the refusal is
     /// ignored.
-    pub fn on_refusal(&mut self, peer: NodeId, expected_disk: DiskId, log: &DiskEntries) -> Option<DiskRefusal> {
+    pub fn on_refusal(&mut self, peer: NodeId, expected_disk: DiskId, log: &Registrations) -> Option<DiskRefusal> {
         let node = self.local.node;
         let local_disk = self.local.disk.id;
 
@@ -46,7 +46,7 @@ impl Trust {
         }
         self.refused_by.insert(peer);
 
-        let must_step_down = self.believes_refusals();
+        let must_step_down = self.refusals_stop_voting();
         let message = if must_step_down {
             let location = match &self.data_dir {
                 Some(dir) => format!(" in {dir}"),
@@ -89,13 +89,13 @@ impl Trust {
 // What this node may do.
 impl Trust {
     /// Checks whether this node may vote in `term`, for itself or for another node.
-    pub fn may_vote_in(&self, term: Term, log: &DiskEntries) -> Result<(), Reason> {
+    pub fn may_vote_in(&self, term: Term, log: &Registrations) -> Result<(), Reason> {
         if !self.trusts_own_disk(log) {
             return Err(Reason::OtherDisk);
         }
 
         if let Some(peer) = self.refused_by.first()
-            && self.believes_refusals()
+            && self.refusals_stop_voting()
         {
             return Err(Reason::NewDisk { peer: *peer });
         }
@@ -110,7 +110,7 @@ impl Trust {
     }
 
     /// Returns false if this node's data may be incomplete, so that it must not answer reads from it.
-    pub(crate) fn may_serve_reads(&self, leader: Option<NodeId>, log: &DiskEntries) -> bool {
+    pub(crate) fn may_serve_reads(&self, leader: Option<NodeId>, log: &Registrations) -> bool {
         let is_refused = match leader {
             Some(leader) => self.refused_by.contains(&leader),
             None => !self.refused_by.is_empty(),
@@ -118,14 +118,14 @@ impl Trust {
         !is_refused && self.trusts_own_disk(log)
     }
 
-    fn trusts_own_disk(&self, log: &DiskEntries) -> bool {
+    fn trusts_own_disk(&self, log: &Registrations) -> bool {
         self.check_hello(&self.hello(), log).is_ok()
     }
 
     /// Returns true if a refusal stops this node from voting, which is the case until it has a cluster id. Without this
     /// rule, two of three nodes that have lost their disks could elect one of themselves, and form a second cluster.
-    fn believes_refusals(&self) -> bool {
+    fn refusals_stop_voting(&self) -> bool {
         let knows_cluster = self.identity.cluster.is_some();
-        self.rules.believes_refusal(knows_cluster)
+        self.rules.refusal_stops_voting(knows_cluster)
     }
 }

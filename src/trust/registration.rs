@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{DiskEntries, Readmission, Trust};
+use super::{Readmission, Registrations, Trust};
 use crate::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP};
 use crate::types::{ClusterId, Command, Disk, DiskId, DiskRegistration, Distrust, Identity, Index, NodeId, Term};
 
@@ -11,7 +11,7 @@ use crate::types::{ClusterId, Command, Disk, DiskId, DiskRegistration, Distrust,
 impl Trust {
     /// Returns the command that registers the unregistered disks: the leader's own, and those that it has seen in
     /// hellos. Returns `None` if there are none, and the cluster already has an id.
-    pub fn disks_to_register(&self, log: &DiskEntries) -> Option<Command> {
+    pub fn disks_to_register(&self, log: &Registrations) -> Option<Command> {
         let registry = self.registry(log);
         // This id may not be committed yet. If another one is committed instead, this leader has been deposed, and can
         // commit nothing that it appends here.
@@ -49,32 +49,32 @@ impl Trust {
     }
 
     /// Decides an operator's request to readmit `node` with its new disk. `is_leader` refers to this node.
-    pub fn decide_readmission(&self, node: NodeId, is_leader: bool, log: &DiskEntries) -> Readmission {
+    pub fn decide_readmission(&self, node: NodeId, is_leader: bool, log: &Registrations) -> Readmission {
         // Any node gives this answer, because without a majority there may be no leader to ask.
         if !self.has_trusted_majority() {
-            return Readmission::Cannot(format!(
+            return Readmission::Reject(format!(
                 "cannot readmit {node}: a majority has lost its disks; help: {LOST_MAJORITY_HELP}"
             ));
         }
         if !is_leader {
-            return Readmission::AskLeader;
+            return Readmission::NotLeader;
         }
 
         // As with membership changes (thesis §4.1), only one may be in progress. With two nodes excluded, too few
         // might remain to commit either entry.
         if let Some(other) = self.registry(log).node_being_readmitted() {
-            return Readmission::Cannot(format!(
+            return Readmission::Reject(format!(
                 "{other} is already being readmitted; wait until a majority of the other nodes has committed that"
             ));
         }
 
-        let Some(hello) = self.untrusted_hellos.get(&node) else { return Readmission::NotRefused };
+        let Some(hello) = self.untrusted_hellos.get(&node) else { return Readmission::NothingToReadmit };
         match self.check_hello(hello, log) {
-            Ok(()) => Readmission::NotRefused,
-            Err(Distrust::OtherCluster) => Readmission::Cannot(format!(
+            Ok(()) => Readmission::NothingToReadmit,
+            Err(Distrust::OtherCluster) => Readmission::Reject(format!(
                 "{node} has the data directory of another cluster; help: {TWO_CLUSTERS_HELP}"
             )),
-            Err(_) => Readmission::With(hello.disk.id),
+            Err(_) => Readmission::Accept(hello.disk.id),
         }
     }
 }
@@ -83,7 +83,7 @@ impl Trust {
 impl Trust {
     /// Returns the identity that results from committing the entries `first..=last`, or `None` if none of them concerns
     /// disks.
-    pub fn identity_after_commit(&self, first: Index, last: Index, log: &DiskEntries) -> Option<Identity> {
+    pub fn identity_after_commit(&self, first: Index, last: Index, log: &Registrations) -> Option<Identity> {
         let committed: Vec<_> = log.range(first..=last).collect();
         if committed.is_empty() {
             return None;
@@ -98,7 +98,7 @@ impl Trust {
 
     /// Replaces the identity with a newly committed one, and ends the distrust that this makes outdated. Returns the
     /// nodes that it readmits, or `None` if it is unchanged.
-    pub fn update_identity(&mut self, identity: Identity, log: &DiskEntries) -> Option<Vec<(NodeId, Disk)>> {
+    pub fn update_identity(&mut self, identity: Identity, log: &Registrations) -> Option<Vec<(NodeId, Disk)>> {
         if identity == self.identity {
             return None;
         }
@@ -139,7 +139,7 @@ impl Trust {
 
     /// Returns the disk with which the peer was readmitted, if that was before `term`. A candidate puts this disk into
     /// its vote request, so that the peer may vote even before it has received its Readmit entry.
-    pub fn readmitted_with(&self, peer: NodeId, term: Term) -> Option<DiskId> {
+    pub fn readmitted_disk_of(&self, peer: NodeId, term: Term) -> Option<DiskId> {
         let disk = self.identity.disks.get(&peer)?;
         if disk.was_readmitted() && self.vote_counts(peer, term) { Some(disk.id) } else { None }
     }

@@ -8,13 +8,13 @@ use crate::types::{
 };
 
 /// The log entries that register disks or readmit a node, whether committed or not, but without the compacted ones.
-pub type DiskEntries = BTreeMap<Index, Entry>;
+pub type Registrations = BTreeMap<Index, Entry>;
 
 /// The registered disks, according to one node's log.
 pub(super) struct Registry<'a> {
     /// The result of all committed entries.
     pub committed: &'a Identity,
-    pub log: &'a DiskEntries,
+    pub registrations: &'a Registrations,
     pub rules: &'a dyn TrustRules,
 }
 
@@ -64,7 +64,7 @@ impl Registry<'_> {
 
     /// Returns the cluster id, even if its entry is not yet committed.
     pub fn cluster(&self) -> Option<ClusterId> {
-        self.committed.cluster.or_else(|| self.names_entries().find_map(|names| names.cluster))
+        self.committed.cluster.or_else(|| self.disk_registrations().find_map(|registration| registration.cluster))
     }
 
     /// Returns the node's registered disk, even if the registration is not yet committed. A pending Readmit does not
@@ -72,27 +72,27 @@ impl Registry<'_> {
     pub fn disk_of(&self, node: NodeId) -> Option<DiskId> {
         match self.committed.disks.get(&node) {
             Some(disk) => Some(disk.id),
-            None => self.names_entries().find_map(|names| names.disks.get(&node).copied()),
+            None => self.disk_registrations().find_map(|registration| registration.disks.get(&node).copied()),
         }
     }
 
     /// Returns the contents of the `Names` entries, which register disks, oldest first.
-    fn names_entries(&self) -> impl Iterator<Item = &DiskRegistration> {
-        self.log.values().filter_map(|entry| match &entry.command {
-            Command::RegisterDisks(names) => Some(names.as_ref()),
+    fn disk_registrations(&self) -> impl Iterator<Item = &DiskRegistration> {
+        self.registrations.values().filter_map(|entry| match &entry.command {
+            Command::RegisterDisks(registration) => Some(registration.as_ref()),
             _ => None,
         })
     }
 
     /// Returns the id of the latest pending Readmit for `node`.
     pub fn pending_readmit_of(&self, node: NodeId) -> Option<EntryId> {
-        let entry = self.log.values().rfind(|entry| self.pending_target(entry) == Some(node))?;
+        let entry = self.registrations.values().rfind(|entry| self.pending_target(entry) == Some(node))?;
         Some(entry.id)
     }
 
     /// Returns a node for which a Readmit is pending, if there is one.
     pub fn node_being_readmitted(&self) -> Option<NodeId> {
-        self.log.values().find_map(|entry| self.pending_target(entry))
+        self.registrations.values().find_map(|entry| self.pending_target(entry))
     }
 
     /// If `entry` is a pending Readmit, that is, newer than the node's last committed one, returns the node.

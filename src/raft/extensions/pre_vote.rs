@@ -26,7 +26,7 @@ impl Raft {
         let next_term = self.current_term() + 1;
         for peer in self.peers() {
             // If the peer has lost its data and rejoined, this is the id of its new data directory (`trust.rs`).
-            let voter_disk = self.trust.readmitted_with(peer, next_term);
+            let voter_disk = self.trust.readmitted_disk_of(peer, next_term);
             self.send(peer, Body::PreVote { last: self.log.last(), voter_disk });
         }
 

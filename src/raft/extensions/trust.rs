@@ -63,11 +63,11 @@ impl Raft {
                 self.ready.messages.retain(|(to, message)| *to != peer || message.body.kind() != Kind::Answer);
                 true
             }
-            SenderTrust::Untrusted { complaint, refuse } => {
+            SenderTrust::Untrusted { error: complaint, registered_disk } => {
                 if let Some(error) = complaint {
                     self.report_repeated_error(&error);
                 }
-                if let Some(disk) = refuse {
+                if let Some(disk) = registered_disk {
                     self.send(peer, Body::Refused { disk });
                 }
                 false
@@ -189,10 +189,10 @@ impl Raft {
     pub(in crate::raft) fn on_readmit(&mut self, token: Token, node: NodeId) {
         let is_leader = self.role() == Role::Leader;
         match self.trust.decide_readmission(node, is_leader, self.log.registrations()) {
-            Readmission::AskLeader => self.redirect_to_leader(token),
-            Readmission::NotRefused => self.refuse(token, Refusal::NothingToReadmit { node }),
-            Readmission::Cannot(why) => self.refuse(token, Refusal::CannotReadmit { why }),
-            Readmission::With(disk) => {
+            Readmission::NotLeader => self.redirect_to_leader(token),
+            Readmission::NothingToReadmit => self.refuse(token, Refusal::NothingToReadmit { node }),
+            Readmission::Reject(why) => self.refuse(token, Refusal::CannotReadmit { why }),
+            Readmission::Accept(disk) => {
                 let old_last = self.log.last();
                 self.propose(token, Command::Readmit { node, disk });
 

@@ -241,13 +241,13 @@ mutants! {
     /// Node A stops voting as soon as it gets a *refusal*: a notice from node B that B expects A to have another disk.
     /// A believes this even if it does not trust B.
     RefusalBelieved => trust {
-        fn heeds(&self, message: Message, trusted: bool) -> Option<Message> {
+        fn filter_untrusted(&self, message: Message, trusted: bool) -> Option<Message> {
             // Correct: drop all messages of an untrusted peer, by returning `None`.
             let is_refusal = matches!(message.body, Body::Refused { .. });
             if trusted || is_refusal { Some(message) } else { None }
         }
 
-        fn believes_refusal(&self, _knows_cluster: bool) -> bool {
+        fn refusal_stops_voting(&self, _knows_cluster: bool) -> bool {
             // Correct: only if the node does not know its cluster id, as after the loss of its data.
             true
         }
@@ -255,7 +255,7 @@ mutants! {
 
     /// A node adopts the term of a peer whose disk is untrusted.
     UntrustedTermAdopted => trust {
-        fn heeds(&self, message: Message, trusted: bool) -> Option<Message> {
+        fn filter_untrusted(&self, message: Message, trusted: bool) -> Option<Message> {
             // Of an untrusted peer's message, keep only the term: `TermIsOver` is a message without fields.
             Some(if trusted { message } else { Message { body: Body::TermIsOver, ..message } })
         }
