@@ -39,18 +39,18 @@ pub struct Head {
     pub host: String,
     /// True for HTTP/1.0, false for HTTP/1.1. In 1.0, Host is optional, and the connection closes after the response
     /// unless the client requests keep-alive.
-    pub old: bool,
+    pub is_http_1_0: bool,
     /// True if the client waits for `100 Continue` before it sends the body.
     pub(super) expects_continue: bool,
     /// The headers, with lowercase names and trimmed values.
-    fields: Vec<(String, String)>,
+    headers: Vec<(String, String)>,
     pub(super) framing: Framing,
 }
 
 impl Head {
     /// Returns all values of a header, in order. `name` must be lowercase.
     pub fn header_values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.fields.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+        self.headers.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
     /// Returns the value of a header that may appear at most once, or an error if it is repeated.
@@ -72,13 +72,13 @@ impl Head {
 
     /// Returns true if the client expects the connection to close after the response.
     pub(super) fn wants_close(&self) -> bool {
-        let closes_by_default = self.old && !self.is_http_1_0_keep_alive();
+        let closes_by_default = self.is_http_1_0 && !self.is_http_1_0_keep_alive();
         closes_by_default || self.has_token("connection", "close")
     }
 
     /// Returns true if an HTTP/1.0 client requests keep-alive, which the response must then confirm.
     pub(super) fn is_http_1_0_keep_alive(&self) -> bool {
-        self.old && self.has_token("connection", "keep-alive")
+        self.is_http_1_0 && self.has_token("connection", "keep-alive")
     }
 
     /// Returns an upper bound on the size of the body.
@@ -92,7 +92,7 @@ impl Head {
 
 /// Returns true if `bytes` starts with a complete HTTP request line. A node uses this to tell HTTP from its own
 /// protocol on the same port.
-pub fn begins(bytes: &[u8]) -> bool {
+pub fn starts_with_request_line(bytes: &[u8]) -> bool {
     let Some(line_end) = bytes.iter().position(|byte| *byte == b'\n') else { return false };
     let line = &bytes[..line_end];
 
@@ -107,18 +107,18 @@ pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
     let first_line = lines.next().unwrap_or_default();
     let RequestLine { method, target, version } = parse_request_line(first_line)?;
 
-    let mut fields = Vec::new();
+    let mut headers = Vec::new();
     for line in lines.take_while(|line| !line.is_empty()) {
-        if fields.len() == MAX_FIELDS {
+        if headers.len() == MAX_FIELDS {
             return reject(431, format!("expected at most {MAX_FIELDS} header fields, got more"));
         }
-        fields.push(parse_field(line)?);
+        headers.push(parse_field(line)?);
     }
 
     let mut head = Head {
         method,
-        old: version == Version::Http10,
-        fields,
+        is_http_1_0: version == Version::Http10,
+        headers,
         // The steps below fill in the rest.
         framing: Framing::Length(0),
         host: String::new(),
@@ -230,7 +230,7 @@ fn body_framing(head: &Head) -> Result<Framing, HttpError> {
         if content_length.is_some() {
             return bad_request("expected Content-Length or Transfer-Encoding, got both");
         }
-        if head.old {
+        if head.is_http_1_0 {
             return bad_request("expected no Transfer-Encoding in HTTP/1.0");
         }
         if !coding.eq_ignore_ascii_case("chunked") {
@@ -263,7 +263,7 @@ fn parse_content_length(text: &str) -> Result<usize, HttpError> {
 fn host_header(head: &Head) -> Result<String, HttpError> {
     match head.single_header("host")? {
         Some(host) => Ok(host.to_string()),
-        None if head.old => Ok(String::new()),
+        None if head.is_http_1_0 => Ok(String::new()),
         None => bad_request("missing Host header"),
     }
 }
@@ -276,7 +276,7 @@ fn expects_continue(head: &Head) -> Result<bool, HttpError> {
     }
 
     // HTTP/1.0 has no `100 Continue`, so the header is ignored there.
-    Ok(!head.old)
+    Ok(!head.is_http_1_0)
 }
 
 /// Sets the path and query of `head` from the request target. An absolute target, such as `http://host/keys`, also sets

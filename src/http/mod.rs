@@ -13,10 +13,10 @@
 //! - `reader`: reads a request from a connection
 //! - `head`: parses the *head* of a request, which is the request line and the headers
 //! - `response`: encodes a response
-//! - [`caller`]: rejects requests that another site's web page makes through a browser
+//! - [`cross_site`]: rejects requests that another site's web page makes through a browser
 //! - [`xml_rpc`]: encodes and decodes XML-RPC bodies
 
-pub mod caller;
+pub mod cross_site;
 mod date;
 mod error;
 mod head;
@@ -27,7 +27,7 @@ pub mod server;
 pub mod xml_rpc;
 
 pub use error::HttpError;
-pub(crate) use head::begins;
+pub(crate) use head::starts_with_request_line;
 pub use head::{Head, parse_head};
 pub use limits::{MAX_BODY, MAX_CONNECTIONS, MAX_HEAD};
 pub use response::Response;
@@ -35,13 +35,13 @@ pub use response::Response;
 /// The request handler of a server.
 pub trait Service {
     /// What `admit` reserves for a request body, such as memory. The server passes it on to `answer` as `guard`.
-    type Admitted;
+    type Reservation;
     /// Checks a request before its body is read. An `Err` is sent as the response.
-    fn admit(&self, head: &Head) -> Result<Self::Admitted, Response>;
+    fn admit(&self, head: &Head) -> Result<Self::Reservation, Response>;
     /// Handles a request that [`Service::admit`] has accepted, and returns the response.
-    fn answer(&self, head: &Head, body: Vec<u8>, guard: Self::Admitted) -> Response;
+    fn answer(&self, head: &Head, body: Vec<u8>, guard: Self::Reservation) -> Response;
     /// Builds the error response for a request that the server has already rejected.
-    fn refuse(&self, error: &HttpError) -> Response;
+    fn error_response(&self, error: &HttpError) -> Response;
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ const NO_CONTENT: u16 = 204;
 pub struct Response {
     pub status: u16,
     /// The headers, as names and values.
-    pub fields: Vec<(&'static str, String)>,
+    pub headers: Vec<(&'static str, String)>,
     pub body: String,
 }
 
@@ -21,12 +21,12 @@ pub(super) enum Connection {
 
 impl Response {
     pub fn new(status: u16, body: String) -> Response {
-        Response { status, fields: Vec::new(), body }
+        Response { status, headers: Vec::new(), body }
     }
 
     /// Adds a header.
     pub fn with(mut self, name: &'static str, value: impl ToString) -> Response {
-        self.fields.push((name, value.to_string()));
+        self.headers.push((name, value.to_string()));
         self
     }
 
@@ -43,7 +43,7 @@ impl Response {
     pub(super) fn encode_head(&self, connection: Connection) -> Vec<u8> {
         let mut head = format!("HTTP/1.1 {}\r\nDate: {}\r\n", status_text(self.status), date::now());
 
-        for (name, value) in &self.fields {
+        for (name, value) in &self.headers {
             // Replace unprintable characters with spaces. A line break in a value could otherwise start a new header.
             let value: String = value.chars().map(|c| if c.is_ascii_graphic() { c } else { ' ' }).collect();
             head.push_str(&format!("{name}: {value}\r\n"));

@@ -2,7 +2,7 @@
 //!
 //! For each request, the server reads the *head* (the request line and the headers), and asks the [`Service`] to
 //! `admit` the request. It then reads the body, and sends the service's `answer`. If the server itself rejects a
-//! request, the service's `refuse` builds the error response.
+//! request, the service's `error_response` builds the error response.
 //!
 //! Each connection holds a `Slot`, one of a fixed number of places. While the connection is marked idle, it may be
 //! *evicted*: closed, so that a new connection can take its slot.
@@ -52,7 +52,8 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
         let thread_service = service.clone();
         let builder = thread::Builder::new().name("http".to_string()).stack_size(STACK_SIZE);
         // The thread returns the I/O error that ended the connection, if any. Nobody joins it, so that is ignored.
-        let spawned = builder.spawn(move || talk(&thread_stream, Vec::new(), thread_service.as_ref(), &slot));
+        let spawned =
+            builder.spawn(move || serve_connection(&thread_stream, Vec::new(), thread_service.as_ref(), &slot));
 
         if let Err(error) = spawned {
             let reason =
@@ -65,8 +66,8 @@ pub fn serve(listener: &TcpListener, service: &Arc<impl Service + Send + Sync + 
 /// Rejects a connection with a 503. This can run on the listener's thread, because a short write to a new socket does
 /// not block.
 fn reject_unavailable(stream: &TcpStream, service: &impl Service, reason: String) -> io::Result<()> {
-    let error = HttpError { status: 503, why: reason };
-    let response = service.refuse(&error).with("Retry-After", 1);
+    let error = HttpError { status: 503, message: reason };
+    let response = service.error_response(&error).with("Retry-After", 1);
     write_with_timeout(stream, &response.encode(Connection::Close), UNAVAILABLE_TIMEOUT)?;
     stream.shutdown(Shutdown::Write)?;
 
@@ -77,7 +78,12 @@ fn reject_unavailable(stream: &TcpStream, service: &impl Service, reason: String
 }
 
 /// Serves requests on a connection until it closes. `buffered` is the input that has already been read from it.
-pub(crate) fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service, slot: &Slot) -> io::Result<()> {
+pub(crate) fn serve_connection(
+    stream: &TcpStream,
+    buffered: Vec<u8>,
+    service: &impl Service,
+    slot: &Slot,
+) -> io::Result<()> {
     socket::set_nodelay(stream);
     let mut input = RequestReader::new(stream, buffered);
 
@@ -87,7 +93,7 @@ pub(crate) fn talk(stream: &TcpStream, buffered: Vec<u8>, service: &impl Service
             Ok(Connection::Close) => break,
             Err(ReadError::Closed) => return Ok(()),
             Err(ReadError::Rejected(error)) => {
-                let response = service.refuse(&error);
+                let response = service.error_response(&error);
                 write_with_timeout(stream, &response.encode(Connection::Close), RESPONSE_TIMEOUT)?;
                 break;
             }

@@ -56,7 +56,7 @@ fn rejection(bytes: &[u8]) -> (u16, String) {
         assert_eq!(read_all(bytes, chunk_len).1, error, "in chunks of {chunk_len}: {}", preview(bytes));
     }
     let Some(error) = error else { panic!("not rejected: {}", preview(bytes)) };
-    (error.status, error.why)
+    (error.status, error.message)
 }
 
 #[test]
@@ -248,7 +248,7 @@ struct Echo(Arc<Mutex<Vec<String>>>);
 
 impl Service for Echo {
     /// The guard for the resources that `admit` reserves. This service reserves none.
-    type Admitted = ();
+    type Reservation = ();
 
     fn admit(&self, head: &Head) -> Result<(), Response> {
         if head.path == "/admit" { Err(Response::new(403, "no".to_string())) } else { Ok(()) }
@@ -268,8 +268,8 @@ impl Service for Echo {
     }
 
     /// Builds the response to an invalid request. The extra header attempts a header injection.
-    fn refuse(&self, error: &HttpError) -> Response {
-        Response::new(error.status, error.why.clone()).with("X-Evil", "a\r\nb: c")
+    fn error_response(&self, error: &HttpError) -> Response {
+        Response::new(error.status, error.message.clone()).with("X-Evil", "a\r\nb: c")
     }
 }
 

@@ -58,7 +58,7 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     buffer_first_line(&mut reader);
 
     // On this port, HTTP means XML-RPC from the assignment's Python client. Without a slot, it is refused below.
-    if http::begins(reader.buffered()) {
+    if http::starts_with_request_line(reader.buffered()) {
         let slot = reader.stream().take_slot();
         if let Some(slot) = slot {
             let prefix = reader.buffered().to_vec();

@@ -6,7 +6,7 @@
 
 use super::inbound::{Connection, ReplyChannel};
 use crate::http::xml_rpc::{MethodCall, MethodResponse, Value};
-use crate::http::{Head, HttpError, Response, Service, caller, server};
+use crate::http::{Head, HttpError, Response, Service, cross_site, server};
 use crate::node::limits::XML_RPC_UNCOUNTED_BYTES;
 use crate::node::replies::reply::Reply;
 use crate::settings::cluster::Cluster;
@@ -24,9 +24,9 @@ const HELP: &str = "this port serves no web page, only the XML-RPC calls is_lead
 /// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
 /// number of client connections.
 pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
-    // `talk` serves requests until the connection closes. Ignore its error: after a connection failure, the client
+    // `serve_connection` serves requests until the connection closes. Ignore its error: after a connection failure, the client
     // cannot get a response.
-    let _ = server::talk(&conn.stream, prefix, &XmlRpcService { conn }, slot);
+    let _ = server::serve_connection(&conn.stream, prefix, &XmlRpcService { conn }, slot);
 }
 
 struct XmlRpcService<'a> {
@@ -47,21 +47,22 @@ impl Drop for MemoryReservation<'_> {
 
 // For each request, the HTTP server calls `admit`, reads the body, and passes the result of `admit` to `answer`.
 impl<'a> Service for XmlRpcService<'a> {
-    type Admitted = MemoryReservation<'a>;
+    type Reservation = MemoryReservation<'a>;
 
     /// Checks the request headers, and reserves memory for the body before it is read.
     fn admit(&self, head: &Head) -> Result<MemoryReservation<'a>, Response> {
         // Reject cross-site requests from browsers, based on the Host and Origin headers.
         let hosts = host_names(&self.conn.node.cluster);
-        caller::check(head, &hosts, "use a node's name or IP address").map_err(|error| self.refuse(&error))?;
+        cross_site::check(head, &hosts, "use a node's name or IP address")
+            .map_err(|error| self.error_response(&error))?;
 
         if head.method != "POST" {
-            let error = HttpError { status: 405, why: HELP.to_string() };
-            return Err(self.refuse(&error).with("Allow", "POST"));
+            let error = HttpError { status: 405, message: HELP.to_string() };
+            return Err(self.error_response(&error).with("Allow", "POST"));
         }
-        if let Err(error) = caller::check_content_type(head, "text/xml") {
+        if let Err(error) = cross_site::check_content_type(head, "text/xml") {
             // The error's own text only says to change the header, which would not turn a JSON body into a call.
-            return Err(self.refuse(&HttpError { status: error.status, why: HELP.to_string() }));
+            return Err(self.error_response(&HttpError { status: error.status, message: HELP.to_string() }));
         }
 
         // All clients share one memory budget. The first bytes of each body do not count against it.
@@ -69,8 +70,8 @@ impl<'a> Service for XmlRpcService<'a> {
         let bytes = head.max_body_len().saturating_sub(XML_RPC_UNCOUNTED_BYTES);
         let is_reserved = budget.take(bytes);
         if !is_reserved {
-            let why = "too many long requests at the same time; try again later".to_string();
-            return Err(self.refuse(&HttpError { status: 503, why }));
+            let message = "too many long requests at the same time; try again later".to_string();
+            return Err(self.error_response(&HttpError { status: 503, message }));
         }
         Ok(MemoryReservation { budget, bytes })
     }
@@ -98,11 +99,11 @@ impl<'a> Service for XmlRpcService<'a> {
     }
 
     /// Logs an invalid request, and builds its error response.
-    fn refuse(&self, error: &HttpError) -> Response {
+    fn error_response(&self, error: &HttpError) -> Response {
         self.conn.node.pause_gate.wait_if_paused();
-        self.conn.log_invalid_request(&error.why);
+        self.conn.log_invalid_request(&error.message);
 
-        let body = format!("{}\n", error.why);
+        let body = format!("{}\n", error.message);
         Response::new(error.status, body).with("Content-Type", "text/plain; charset=utf-8")
     }
 }

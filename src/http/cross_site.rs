@@ -36,7 +36,7 @@ pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), 
 /// Returns true if Host is an IP address, localhost or one of `names`, with an optional port.
 fn has_allowed_host(head: &Head, names: &[impl Borrow<str>]) -> bool {
     // Host is optional in HTTP/1.0, which no browser uses.
-    let is_http_1_0 = head.old;
+    let is_http_1_0 = head.is_http_1_0;
     if is_http_1_0 && head.host.is_empty() {
         return true;
     }
