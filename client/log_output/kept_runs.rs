@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use raft_lab::runs::{self, Run};
-use raft_lab::text::{number, plain, shorten};
+use raft_lab::text::{escape_free_text, number, quote_excerpt};
 
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
@@ -59,7 +59,7 @@ fn parse_run_flag(arguments: &Arguments) -> Result<Option<u64>, Failure> {
         return Err(Failure::Usage(format!(
             "--run: expected a number, got {}. Each start of the cluster is one run, which can contain all of the \
              assignment's examples. To show one of those, use `client columns` with --from and --to",
-            shorten(text)
+            quote_excerpt(text)
         )));
     };
     Ok(Some(run_number))
@@ -150,7 +150,7 @@ fn describe(run: &Run) -> String {
     };
 
     let age = format_age(started_at.elapsed().unwrap_or_default().as_secs() / 60);
-    let main_settings = plain(settings.lines().next().unwrap_or_default());
+    let main_settings = escape_free_text(settings.lines().next().unwrap_or_default());
     let kilobytes = run.bytes().div_ceil(1000);
     let size = if kilobytes < 10_000 { format!("{kilobytes} kB") } else { format!("{} MB", kilobytes / 1000) };
     format!("started {age} ago, {main_settings}, {size}")

@@ -13,7 +13,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
-use raft_lab::text::shorten;
+use raft_lab::text::quote_excerpt;
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::lines::{Line, LineError, LineReader};
 
@@ -240,7 +240,7 @@ fn decode(line: &str) -> Result<Answer, NoAnswer> {
         Ok(answer) => Ok(answer),
         // A node's status line starts like `status node=node_1 role=leader`.
         Err(error) if line.contains("node=node_") => Err(format!("cannot parse the node's status: {error}").into()),
-        Err(_) => Err(other_service(&shorten(line))),
+        Err(_) => Err(other_service(&quote_excerpt(line))),
     }
 }
 

@@ -11,7 +11,7 @@
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::Changes;
 use raft_lab::session::exchange::Exchange;
-use raft_lab::text::{cut, quote};
+use raft_lab::text::{quote, truncate_chars};
 use raft_lab::types::LOG_KEY;
 
 use crate::terminal::options::{Audience, Options};
@@ -79,11 +79,11 @@ pub fn session_expired(pending: &Changes, change: &Change, options: &Options) ->
 /// Formats the change for an error message, truncated to [`PREVIEW_CHARS`] characters.
 fn preview(change: &Change) -> String {
     match change {
-        Change::Append(text) => quote(&cut(text, PREVIEW_CHARS)),
+        Change::Append(text) => quote(&truncate_chars(text, PREVIEW_CHARS)),
         Change::Write(_) => {
             let mut text = String::new();
             change.format_into(&mut text);
-            cut(&text, PREVIEW_CHARS)
+            truncate_chars(&text, PREVIEW_CHARS)
         }
     }
 }

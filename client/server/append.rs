@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use raft_lab::http::Response;
-use raft_lab::text::{cut, quote, shorten, unpoisoned};
+use raft_lab::text::{quote, quote_excerpt, truncate_chars, unpoisoned};
 
 use super::gateway::{Gateway, QueuedAppend};
 use super::nodes::APPEND_TIMEOUT;
@@ -74,12 +74,12 @@ fn append_and_record(gateway: &Gateway, text: &Arc<str>) {
 
     let state = match result {
         Ok(entry_id) => WriteState::Done(entry_id),
-        Err(error) => WriteState::Failed(format!("not confirmed: {}", shorten(error.failure.message()))),
+        Err(error) => WriteState::Failed(format!("not confirmed: {}", quote_excerpt(error.failure.message()))),
     };
     record_on_tape(gateway, text, state);
 }
 
 fn record_on_tape(gateway: &Gateway, text: &str, state: WriteState) {
-    let quoted_text = quote(&cut(text, MAX_RECORDED_CHARS));
+    let quoted_text = quote(&truncate_chars(text, MAX_RECORDED_CHARS));
     gateway.tape.push_note(|now| note::line_for_write(now, &quoted_text, state));
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use raft_lab::http::Response;
 use raft_lab::session::change::Change;
 use raft_lab::session::endpoints::Target;
-use raft_lab::text::shorten;
+use raft_lab::text::quote_excerpt;
 use raft_lab::types::{EntryId, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, WriteKind};
 
 use super::gateway::Gateway;
@@ -55,7 +55,7 @@ fn parse_write(key: &str, body: &[u8]) -> Result<KeyWrite, String> {
         match name.as_str() {
             "type" => kind = Some(parse_kind(json)?),
             "value" => values = Some(parse_values(json)?),
-            _ => return Err(format!("{} is unknown", shorten(&name))),
+            _ => return Err(format!("{} is unknown", quote_excerpt(&name))),
         }
     }
 
@@ -72,7 +72,7 @@ fn parse_kind(json: Json) -> Result<WriteKind, String> {
     match word.as_str() {
         "PUT" => Ok(WriteKind::Put),
         "APPEND" => Ok(WriteKind::Append),
-        _ => Err(format!(r#""type" is {}"#, shorten(&word))),
+        _ => Err(format!(r#""type" is {}"#, quote_excerpt(&word))),
     }
 }
 

@@ -16,7 +16,7 @@
 //! comments are edited.
 
 use raft_lab::play::{Instruction, Line, Story};
-use raft_lab::text::shorten;
+use raft_lab::text::quote_excerpt;
 
 use super::{NamedStory, story_title};
 
@@ -113,9 +113,9 @@ fn explain_missing_goal(first_line: &str) -> String {
     let title = story_title(first_line);
     let is_title_of_level = LEVELS.iter().any(|level| story_title(level.text) == title);
     if is_title_of_level {
-        format!("the link is incomplete: the goal of the level {} is missing", shorten(title))
+        format!("the link is incomplete: the goal of the level {} is missing", quote_excerpt(title))
     } else {
-        format!("not a level: this is the story {}", shorten(title))
+        format!("not a level: this is the story {}", quote_excerpt(title))
     }
 }
 
@@ -142,7 +142,7 @@ fn explain_difference(level: &Level, story_commands: &[Line]) -> String {
     // If the story ends before the difference, quote its last command.
     let last_index = story_commands.len() - 1;
     let found = &story_commands[common_len.min(last_index)];
-    format!("not the level {name}: it has {} instead of {}", shorten(&found.text), shorten(&expected.text))
+    format!("not the level {name}: it has {} instead of {}", quote_excerpt(&found.text), quote_excerpt(&expected.text))
 }
 
 fn count_goals(commands: &[Line]) -> usize {

@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process;
 
 use raft_lab::files;
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 
 use super::container;
 use super::output::{Failure, ignore_closed_output, print_raw};
@@ -157,7 +157,7 @@ pub fn read_head(path: &Path) -> io::Result<String> {
 
 /// Returns the path with its special characters escaped, for an error message.
 fn display_name(path: &Path) -> String {
-    plain(&path.to_string_lossy())
+    escape_free_text(&path.to_string_lossy())
 }
 
 fn write_failure(flag: &str, path: &Path, error: &io::Error) -> Failure {

@@ -23,7 +23,7 @@ use super::error::{DiskError, IoContext};
 use super::log_text::{LogPrefix, has_entry_and_checksum};
 use super::ownership::{CheckError, FileId};
 use crate::text::checksum::crc32;
-use crate::text::{Tokens, find};
+use crate::text::{Tokens, find_byte};
 use crate::types::Persistent;
 
 pub(super) const FILE_NAME: &str = "committed";
@@ -182,7 +182,7 @@ pub(crate) fn decode(bytes: &[u8], log: &Persistent) -> ReadOutcome {
 
 /// Parses the first line, and also returns the bytes after it.
 fn split_first_line(bytes: &[u8]) -> Option<(LogPrefix, &[u8])> {
-    let newline = find(bytes, b'\n')?;
+    let newline = find_byte(bytes, b'\n')?;
     let line = str::from_utf8(&bytes[..newline]).ok()?;
     let rest = &bytes[newline + 1..];
 

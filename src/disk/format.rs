@@ -27,7 +27,7 @@ use super::record::{self, Owner};
 use super::recover::Replay;
 use crate::store::snapshot;
 use crate::text::checksum::crc32;
-use crate::text::{TextError, Tokens, shorten};
+use crate::text::{TextError, Tokens, quote_excerpt};
 use crate::types::{Disk, EntryId, Identity, NodeId, Record, SnapshotMeta};
 
 /// The format version that this program writes.
@@ -51,7 +51,7 @@ pub(super) fn has_current_version_file(dir: &Path) -> Result<bool, DiskError> {
 
     let Some(version) = parse_version(&bytes) else {
         let text = String::from_utf8_lossy(&bytes);
-        let message = format!("expected a format number, found {}", shorten(text.trim()));
+        let message = format!("expected a format number, found {}", quote_excerpt(text.trim()));
         let help = "if no newer version has used the directory, remove this file";
         return Err(DiskError::new(&path, message, help));
     };

@@ -10,7 +10,7 @@ use std::fmt;
 
 use super::record::parse_line;
 use crate::text::checksum::crc32;
-use crate::text::{find, hex, number, push_hex, push_number};
+use crate::text::{find_byte, hex, number, push_hex, push_number};
 
 /// The number of hexadecimal digits in a line's checksum.
 const CHECKSUM_DIGITS: usize = 8;
@@ -49,7 +49,7 @@ pub(super) fn push_line(out: &mut String, position: RecordPosition, push_record:
     push_record(out);
 
     let payload = &out.as_bytes()[payload_start..];
-    assert!(find(payload, b'\n').is_none(), "a record is one line");
+    assert!(find_byte(payload, b'\n').is_none(), "a record is one line");
 
     let crc = crc32(0, payload);
     let mut crc_text = String::with_capacity(CHECKSUM_DIGITS);

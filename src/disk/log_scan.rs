@@ -23,7 +23,7 @@ use super::log_text::{
     ScannedFile, checksum_up_to,
 };
 use super::record::{Owner, WalLine, parse_line};
-use crate::text::find;
+use crate::text::find_byte;
 use crate::types::{Persistent, Record, SnapshotMeta};
 
 /// Where to look for the log up to a file's base.
@@ -100,7 +100,7 @@ impl Scanner<'_> {
     /// Parses the current line and advances to the next one.
     fn scan_line(&mut self) -> Result<(), LineError> {
         let rest = &self.bytes[self.offset..];
-        let Some(line_len) = find(rest, b'\n') else {
+        let Some(line_len) = find_byte(rest, b'\n') else {
             return Err(LineError::Damaged("missing newline".to_owned()));
         };
         let line = &rest[..line_len];

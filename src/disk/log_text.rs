@@ -42,7 +42,7 @@ use std::fmt;
 
 use super::log_line::{RecordPosition, check_line, push_line};
 use super::record::{Owner, WalLine, parse_line, push_owner, push_record};
-use crate::text::find;
+use crate::text::find_byte;
 use crate::types::checksum::chain_entry;
 use crate::types::{EntryId, MAX_NUMBER, Persistent, Record};
 
@@ -174,7 +174,7 @@ pub(super) fn has_entry_and_checksum(log: &Persistent, end: LogPrefix) -> bool {
 
 /// Returns the owner in the header of a log file, or `None` if the header is invalid.
 pub(super) fn owner(bytes: &[u8]) -> Option<Owner> {
-    let newline = find(bytes, b'\n')?;
+    let newline = find_byte(bytes, b'\n')?;
     let (_position, text) = check_line(&bytes[..newline]).ok()?;
 
     match parse_line(text) {

@@ -183,7 +183,7 @@ impl Field for Identity {
 
     fn take_field(tokens: &mut Tokens, _prefix: &str) -> Result<Identity, TextError> {
         let mut identity = Identity::default();
-        if tokens.begins("cluster=") {
+        if tokens.next_starts_with("cluster=") {
             identity.cluster = Some(tokens.field("cluster=")?);
         }
 

@@ -20,7 +20,7 @@ use super::template::{
     write_element,
 };
 use crate::event::{Event, EventKind, PeerState, Reason, Source};
-use crate::text::{TextError, TimeOfDay, hex, shorten};
+use crate::text::{TextError, TimeOfDay, hex, quote_excerpt};
 use crate::types::{DiskId, EntryId, NodeId, Role, Term};
 
 /// The column widths, in characters. The columns stay aligned up to term 99.
@@ -296,7 +296,7 @@ impl FromStr for Event {
 
     /// Parses a line that has no colour codes. Never panics.
     fn from_str(line: &str) -> Result<Event, TextError> {
-        let error = || TextError(format!("no line of a node: {}", shorten(line)));
+        let error = || TextError(format!("no line of a node: {}", quote_excerpt(line)));
         let event = parse_event(line).ok_or_else(error)?;
 
         // Reject any spelling other than the formatter's, by formatting the event again and comparing.

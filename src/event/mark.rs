@@ -19,7 +19,7 @@ use std::ops::Range;
 
 use super::quotes;
 use crate::text::checksum::crc32;
-use crate::text::{Strings, number, push_number};
+use crate::text::{QuoteScanner, number, push_number};
 
 /// The letters of a mark. Digits are excluded, because `#142abc` could then be line 14 or line 142. `l` and `o` are
 /// excluded, because they look like 1 and 0.
@@ -188,7 +188,7 @@ fn find_quoted_string(text: &str) -> Option<Range<usize>> {
     let start = text.find('"')?;
 
     // The marks in saved output were computed with this scanner, also for free text.
-    let mut quote_scanner = Strings::default();
+    let mut quote_scanner = QuoteScanner::default();
     for (offset, byte) in text[start..].bytes().enumerate() {
         let in_string = quote_scanner.step(byte);
         if !in_string {

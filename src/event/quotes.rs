@@ -7,18 +7,18 @@
 //!
 //! The second line has free text, which is escaped once more as a whole.
 
-use crate::text::Strings;
+use crate::text::QuoteScanner;
 use crate::types::Role;
 
 /// The topics whose free text can quote a string of a client or a peer.
 const FREE_TEXT_TOPICS: [&str; 3] = ["CLIENT", "ERROR", "PEER"];
 
 /// Returns the scanner for the log line at the start of `text`. That line may have a prefix, and others may follow it.
-pub fn scanner_for(text: impl AsRef<[u8]>) -> Strings {
+pub fn scanner_for(text: impl AsRef<[u8]>) -> QuoteScanner {
     // Most lines have no backslash. Both scanners then find the same strings.
     let text = text.as_ref();
     if !text.contains(&b'\\') {
-        return Strings::default();
+        return QuoteScanner::default();
     }
 
     // The topic precedes the line's first string, and its mark.
@@ -30,5 +30,5 @@ pub fn scanner_for(text: impl AsRef<[u8]>) -> Strings {
     let head = &head[role_offset.unwrap_or(0)..];
 
     let has_free_text = FREE_TEXT_TOPICS.iter().any(|topic| head.contains(topic));
-    if has_free_text { Strings::in_free_text() } else { Strings::default() }
+    if has_free_text { QuoteScanner::in_free_text() } else { QuoteScanner::default() }
 }

@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-use crate::text::{Tokens, hex, is_hidden, number, plain, unplain};
+use crate::text::{Tokens, escape_free_text, hex, is_hidden, number, unescape_free_text};
 use crate::types::field::{parse_checksum, parse_entry_id, parse_node_id};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 
@@ -306,15 +306,15 @@ impl TemplateField for Duration {
     }
 }
 
-/// Free text up to the end of the line. `plain` escapes it without adding quotes, and `unplain` unescapes it.
+/// Free text up to the end of the line. `escape_free_text` escapes it without adding quotes, and `unescape_free_text` unescapes it.
 impl TemplateField for String {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&plain(self))
+        f.write_str(&escape_free_text(self))
     }
 
     fn parse_from(text: &mut &str) -> Option<String> {
         let rest_of_line = std::mem::take(text);
-        let unescaped = unplain(rest_of_line).ok()?;
+        let unescaped = unescape_free_text(rest_of_line).ok()?;
         Some(unescaped.into_owned())
     }
 }

@@ -16,7 +16,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::error::reject;
 use super::{Head, HttpError};
-use crate::text::shorten;
+use crate::text::quote_excerpt;
 
 /// The length of the highest port number, 65535.
 const MAX_PORT_DIGITS: usize = 5;
@@ -25,7 +25,7 @@ const MAX_PORT_DIGITS: usize = 5;
 /// the error for an unknown host. `Borrow<str>` allows the names to be `String` or `&str`.
 pub fn check(head: &Head, names: &[impl Borrow<str>], help: &str) -> Result<(), HttpError> {
     if !has_allowed_host(head, names) {
-        let host = shorten(&head.host);
+        let host = quote_excerpt(&head.host);
         // `reject` returns an `Err` with this HTTP status.
         return reject(421, format!("unknown host name {host} in the Host header; help: {help}"));
     }
@@ -78,7 +78,7 @@ fn check_origin(head: &Head) -> Result<(), HttpError> {
             let reason = format!(
                 "requests from Origin {} are not allowed, expected {http_origin}; help: if there is a proxy, it must \
                  forward the Host header",
-                shorten(origin)
+                quote_excerpt(origin)
             );
             return reject(403, reason);
         }
@@ -90,7 +90,7 @@ fn check_origin(head: &Head) -> Result<(), HttpError> {
 pub fn check_content_type(head: &Head, expected: &str) -> Result<(), HttpError> {
     let got = match head.single_header("content-type")? {
         Some(header) if media_type(header).eq_ignore_ascii_case(expected) => return Ok(()),
-        Some(header) => shorten(header),
+        Some(header) => quote_excerpt(header),
         None => "none".to_string(),
     };
     reject(415, format!("Content-Type: expected {expected}, got {got} (curl -H 'Content-Type: {expected}')"))

@@ -10,7 +10,7 @@
 
 use super::error::{HttpError, bad_request, reject};
 use super::limits::{MAX_BODY, MAX_FIELDS, MAX_REQUEST_LINE};
-use crate::text::shorten;
+use crate::text::quote_excerpt;
 
 /// The recognized methods (RFC 9110, RFC 5789). Any other method gets a 501. A recognized one reaches the service,
 /// which may still reject it with a 405.
@@ -168,7 +168,7 @@ fn parse_request_line(line: &[u8]) -> Result<RequestLine, HttpError> {
     let target = String::from_utf8_lossy(target).into_owned();
     if !METHODS.contains(&method.as_str()) {
         // The message names only the most common methods.
-        return reject(501, format!("expected GET, HEAD or POST, got {}", shorten(&method)));
+        return reject(501, format!("expected GET, HEAD or POST, got {}", quote_excerpt(&method)));
     }
 
     Ok(RequestLine { method, target, version })
@@ -234,7 +234,7 @@ fn body_framing(head: &Head) -> Result<Framing, HttpError> {
             return bad_request("expected no Transfer-Encoding in HTTP/1.0");
         }
         if !coding.eq_ignore_ascii_case("chunked") {
-            return reject(501, format!("Transfer-Encoding: expected chunked, got {}", shorten(coding)));
+            return reject(501, format!("Transfer-Encoding: expected chunked, got {}", quote_excerpt(coding)));
         }
         return Ok(Framing::Chunked);
     }

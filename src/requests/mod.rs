@@ -26,7 +26,7 @@ use crate::event::notice::NotLeader;
 use crate::raft::ready::{Input, Refusal};
 use crate::settings::cluster::Cluster;
 use crate::store::Applied;
-use crate::text::shorten;
+use crate::text::quote_excerpt;
 use crate::types::{Command, EntryId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
@@ -270,17 +270,17 @@ impl<C> Requests<C> {
 /// Formats a request for a log line: `append "SET 5"`, `put "a" "cat" …`, `get "a"`.
 fn describe(request: &Request) -> String {
     match request {
-        Request::Append { text, .. } => format!("append {}", shorten(text)),
+        Request::Append { text, .. } => format!("append {}", quote_excerpt(text)),
         Request::Write { write, .. } => {
             let kind = write.kind.name();
-            let key = shorten(&write.key);
+            let key = quote_excerpt(&write.key);
             match &write.values[..] {
                 [] => format!("{kind} {key}"),
-                [value] => format!("{kind} {key} {}", shorten(value)),
-                [first, ..] => format!("{kind} {key} {} …", shorten(first)),
+                [value] => format!("{kind} {key} {}", quote_excerpt(value)),
+                [first, ..] => format!("{kind} {key} {} …", quote_excerpt(first)),
             }
         }
-        Request::Get { key, .. } => format!("get {}", shorten(key)),
+        Request::Get { key, .. } => format!("get {}", quote_excerpt(key)),
         Request::Keys { .. } => "keys".to_string(),
         Request::Log { .. } => "log".to_string(),
         Request::Readmit { node } => format!("readmit {node}"),

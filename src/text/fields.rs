@@ -41,8 +41,8 @@ impl<'a> Fields<'a> {
         let Some(value) = self.value(name) else { return Ok(None) };
         match T::read(value) {
             Some(parsed) => Ok(Some(parsed)),
-            // `T::LIKE` describes the expected format.
-            None => Err(self.tokens.expected(name, T::LIKE, value)),
+            // `T::EXPECTED` describes the expected format.
+            None => Err(self.tokens.expected(name, T::EXPECTED, value)),
         }
     }
 

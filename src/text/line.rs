@@ -143,7 +143,7 @@ impl<'a, 'line> RowChooser<'a, 'line> {
     pub(crate) fn into_error(self, rows: &[&str]) -> TextError {
         match self.best_failure {
             Some(failure) => failure.error,
-            None => self.tokens.unknown(&first_words(rows), self.first_word),
+            None => self.tokens.unknown_keyword(&first_words(rows), self.first_word),
         }
     }
 }

@@ -6,7 +6,7 @@ pub fn join_with_and(items: &[impl ToString]) -> String {
 }
 
 /// Joins alternatives for an error message: `heal, pause or crash`.
-pub fn one_of(words: &[&str]) -> String {
+pub fn join_with_or(words: &[&str]) -> String {
     join(words, "or")
 }
 

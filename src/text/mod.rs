@@ -31,16 +31,19 @@ pub(crate) use fields::Fields;
 pub(crate) use line::line_codec;
 pub(crate) use line::{Field, FieldCodec};
 pub use list::join_with_and;
-pub(crate) use list::one_of;
+pub(crate) use list::join_with_or;
 pub use lock::unpoisoned;
 pub use nearest::nearest;
 pub use numbers::{MAX_NUMBER, number, push_hex};
 pub(crate) use numbers::{hex, push_number};
 #[cfg(feature = "client")]
 pub(crate) use quote::differs_from_legacy_quoting;
-pub use quote::{Strings, cut, escape_controls, is_hidden, plain, push_plain, quote, shorten, unquote};
-pub(crate) use quote::{is_plainly_quoted, push_quoted, push_quoted_plainly, quoted_len, unplain};
-pub(crate) use search::find;
+pub use quote::{
+    QuoteScanner, escape_controls, escape_free_text, is_hidden, push_free_text, quote, quote_excerpt, truncate_chars,
+    unquote,
+};
+pub(crate) use quote::{is_legacy_quoted, push_legacy_quoted, push_quoted, quoted_len, unescape_free_text};
+pub(crate) use search::find_byte;
 pub(crate) use str_enum::str_enum;
 pub use time::{TimeOfDay, format_duration};
 pub use token::Tokens;

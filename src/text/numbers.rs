@@ -55,7 +55,7 @@ pub fn push_number(out: &mut String, mut number: u64) {
 /// [`Word`] is the trait for values that a line holds as one word, such as the 5 in `term=5`.
 impl Word for u64 {
     /// What a valid word looks like, for error messages. The number is [`MAX_NUMBER`].
-    const LIKE: &'static str = "a whole number from 0 to 9007199254740991 without leading zeros";
+    const EXPECTED: &'static str = "a whole number from 0 to 9007199254740991 without leading zeros";
 
     fn push_value(&self, out: &mut String) {
         push_number(out, *self);
@@ -108,7 +108,7 @@ mod tests {
             assert_eq!(number(bad), None, "{bad}");
         }
         assert_eq!((number("0"), number("9007199254740991")), (Some(0), Some(MAX_NUMBER)));
-        assert!(u64::LIKE.contains(&format!(" {MAX_NUMBER} ")));
+        assert!(u64::EXPECTED.contains(&format!(" {MAX_NUMBER} ")));
         let mut random = Random::from_seed(1);
         for _ in 0..case_count(1_000) {
             let value = random.next_u64() >> random.below(64);

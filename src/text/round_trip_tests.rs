@@ -2,7 +2,7 @@
 //! and rejects all non-canonical spellings.
 
 use super::random::Random;
-use super::{Strings, is_hidden, quote};
+use super::{QuoteScanner, is_hidden, quote};
 use crate::test_util::case_count;
 
 /// Returns a random string, biased towards characters that are part of the line syntax or need escaping.
@@ -64,8 +64,8 @@ pub fn assert_canonical(lines: &[&str], reencode: impl Fn(&str) -> Option<String
 }
 
 fn with_longer_strings(line: &str, random: &mut Random) -> String {
-    // `Strings` is a scanner that tracks whether a character is inside a quoted string.
-    let (mut scanner, mut inside, mut longer) = (Strings::default(), false, String::new());
+    // `QuoteScanner` is a scanner that tracks whether a character is inside a quoted string.
+    let (mut scanner, mut inside, mut longer) = (QuoteScanner::default(), false, String::new());
     for c in line.chars() {
         let was_inside = std::mem::replace(&mut inside, scanner.step(c));
         // Leave empty strings empty, because the format may require that.

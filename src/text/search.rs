@@ -7,7 +7,7 @@
 const SCAN_WIDTH: usize = 32;
 
 /// Returns the index of the first occurrence of `needle`.
-pub fn find(bytes: &[u8], needle: u8) -> Option<usize> {
+pub fn find_byte(bytes: &[u8], needle: u8) -> Option<usize> {
     first_match(bytes, |byte| u8::from(byte == needle))
 }
 

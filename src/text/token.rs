@@ -2,15 +2,15 @@
 //! and no input is skipped. The parsers of the network and disk formats are built on it.
 //!
 //! A token is a quoted string or a *word* (text without spaces). A [`Word`] is a type that is encoded as one word, and
-//! its constant `LIKE` describes the valid words for error messages. A *field* is a word of the form `name=value`.
+//! its constant `EXPECTED` describes the valid words for error messages. A *field* is a word of the form `name=value`.
 
 use std::borrow::Cow;
 use std::fmt::Display;
 
 use super::error::TextError;
-use super::list::one_of;
-use super::quote::{shorten, split_quoted};
-use super::search::find;
+use super::list::join_with_or;
+use super::quote::{quote_excerpt, split_quoted};
+use super::search::find_byte;
 use super::value::Word;
 
 /// A cursor over the tokens of one line. Error messages start with the context set by `set_context`.
@@ -53,7 +53,7 @@ impl<'a> Tokens<'a> {
     /// and the token after it may be exactly what `message` asks for.
     pub fn error(&self, message: impl Display) -> TextError {
         let message = if self.is_at_extra_space() {
-            let rest = shorten(self.rest);
+            let rest = quote_excerpt(self.rest);
             format!("extra space in {rest}; use one space between fields, and none before or after them")
         } else {
             message.to_string()
@@ -68,24 +68,24 @@ impl<'a> Tokens<'a> {
     /// Returns whether there is a space where the next token should start, or a space at the end of the line.
     fn is_at_extra_space(&self) -> bool {
         let is_trailing_space = self.rest == " ";
-        is_trailing_space || self.begins(" ")
+        is_trailing_space || self.next_starts_with(" ")
     }
 
     /// Creates an error such as `term= expected a number, found "x"` for a field, or `expected a number for the term,
     /// found "x"` for another token. `name` is empty if the token has none.
     pub fn expected(&self, name: &str, expected: impl Display, found: &str) -> TextError {
         if name.is_empty() {
-            return self.wanted(expected, found);
+            return self.expected_unnamed(expected, found);
         }
         if name.ends_with('=') {
-            return self.error(format_args!("{name} expected {expected}, found {}", shorten(found)));
+            return self.error(format_args!("{name} expected {expected}, found {}", quote_excerpt(found)));
         }
-        self.wanted(format_args!("{expected} for {name}"), found)
+        self.expected_unnamed(format_args!("{expected} for {name}"), found)
     }
 
     /// Creates an "expected …, found …" error like [`Tokens::expected`], but without a token name.
-    pub fn wanted(&self, expected: impl Display, found: &str) -> TextError {
-        self.error(format_args!("expected {expected}, found {}", shorten(found)))
+    pub fn expected_unnamed(&self, expected: impl Display, found: &str) -> TextError {
+        self.error(format_args!("expected {expected}, found {}", quote_excerpt(found)))
     }
 
     /// Creates the error for a token that should be a quoted string. Errors show the input `x` as `found "x"`, which
@@ -97,19 +97,22 @@ impl<'a> Tokens<'a> {
         }
         if found.starts_with('"') {
             // The string is there, but it directly follows the previous token.
-            return self.wanted(format_args!("a space before {name}"), found);
+            return self.expected_unnamed(format_args!("a space before {name}"), found);
         }
-        self.error(format_args!("expected a quoted string for {name}, found {} without double quotes", shorten(found)))
+        self.error(format_args!(
+            "expected a quoted string for {name}, found {} without double quotes",
+            quote_excerpt(found)
+        ))
     }
 
     /// Creates an error for an unknown keyword `word`. The message lists the valid `keywords`.
-    pub fn unknown(&self, keywords: &[&str], word: &str) -> TextError {
+    pub fn unknown_keyword(&self, keywords: &[&str], word: &str) -> TextError {
         // Omit the context if it is the unknown word itself.
         let mut cursor = self.clone();
         if cursor.context == word {
             cursor.context = "";
         }
-        cursor.wanted(one_of(keywords), word)
+        cursor.expected_unnamed(join_with_or(keywords), word)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -124,7 +127,7 @@ impl<'a> Tokens<'a> {
     /// Returns the next word without consuming it, or an empty string at the end of the line.
     pub fn peek(&self) -> &'a str {
         let rest = self.after_separator().unwrap_or("");
-        let word_len = find(rest.as_bytes(), b' ').unwrap_or(rest.len());
+        let word_len = find_byte(rest.as_bytes(), b' ').unwrap_or(rest.len());
         &rest[..word_len]
     }
 
@@ -140,7 +143,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// Returns whether the next token starts with `prefix`. Does not scan the whole token, which may be a long string.
-    pub fn begins(&self, prefix: &str) -> bool {
+    pub fn next_starts_with(&self, prefix: &str) -> bool {
         self.after_separator().is_some_and(|rest| rest.starts_with(prefix))
     }
 
@@ -155,7 +158,7 @@ impl<'a> Tokens<'a> {
     pub fn word(&mut self, name: &str) -> Result<&'a str, TextError> {
         let word = self.peek();
         if word.is_empty() {
-            return Err(self.wanted(name, self.rest));
+            return Err(self.expected_unnamed(name, self.rest));
         }
 
         self.skip_word(word);
@@ -166,7 +169,7 @@ impl<'a> Tokens<'a> {
     pub fn literal(&mut self, word: &str) -> Result<(), TextError> {
         let found = self.word(word)?;
         if found != word {
-            return Err(self.wanted(format_args!("\"{word}\""), found));
+            return Err(self.expected_unnamed(format_args!("\"{word}\""), found));
         }
         Ok(())
     }
@@ -216,7 +219,7 @@ impl<'a> Tokens<'a> {
 
     /// Consumes and parses `name=value`. `name` includes the `=`.
     pub fn field<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
-        self.read_field(name, T::LIKE, T::read)
+        self.read_field(name, T::EXPECTED, T::read)
     }
 
     /// Consumes `name=value`, and parses the value with `parse`. `expected` describes the valid values in errors.
@@ -229,7 +232,7 @@ impl<'a> Tokens<'a> {
     ) -> Result<T, TextError> {
         let word = self.peek();
         let Some(value) = word.strip_prefix(name) else {
-            return Err(self.wanted(name, self.peek_for_error()));
+            return Err(self.expected_unnamed(name, self.peek_for_error()));
         };
 
         self.skip_word(word);
@@ -241,9 +244,9 @@ impl<'a> Tokens<'a> {
         if self.is_empty() {
             return Ok(None);
         }
-        if !self.begins(name) {
+        if !self.next_starts_with(name) {
             let found = self.peek_for_error();
-            return Err(self.wanted(format_args!("{name} or the end of the line"), found));
+            return Err(self.expected_unnamed(format_args!("{name} or the end of the line"), found));
         }
 
         let value = self.field(name)?;
@@ -252,7 +255,7 @@ impl<'a> Tokens<'a> {
 
     /// Consumes a word and parses it as a `T`. `name` describes it in errors.
     pub fn value<T: Word>(&mut self, name: &str) -> Result<T, TextError> {
-        self.read_word(name, T::LIKE, T::read)
+        self.read_word(name, T::EXPECTED, T::read)
     }
 
     /// Consumes a word and parses it with `parse`. `expected` describes the valid values in errors.
@@ -289,7 +292,7 @@ impl<'a> Tokens<'a> {
         if self.rest.is_empty() {
             return Ok(());
         }
-        Err(self.wanted("the end of the line", self.rest))
+        Err(self.expected_unnamed("the end of the line", self.rest))
     }
 }
 

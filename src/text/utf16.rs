@@ -45,7 +45,7 @@ pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
     let head = input.fill_buf().unwrap_or_default();
     match ByteOrder::of(head) {
         Some(order) => {
-            let converted = Utf8::new(input, order);
+            let converted = Utf16Decoder::new(input, order);
             Box::new(BufReader::new(converted))
         }
         None => Box::new(input),
@@ -54,7 +54,7 @@ pub fn in_utf8<'a>(input: impl Read + 'a) -> Box<dyn BufRead + 'a> {
 
 /// An adapter that reads UTF-16 from `R`, and yields UTF-8. An incomplete character is converted to a byte that is
 /// invalid in UTF-8, so that the caller notices the damage.
-pub struct Utf8<R> {
+pub struct Utf16Decoder<R> {
     input: R,
     order: ByteOrder,
     /// Input that cannot be decoded yet: an incomplete code unit or surrogate pair.
@@ -63,9 +63,9 @@ pub struct Utf8<R> {
     output: VecDeque<u8>,
 }
 
-impl<R: BufRead> Utf8<R> {
-    pub fn new(input: R, order: ByteOrder) -> Utf8<R> {
-        Utf8 { input, order, undecoded: Vec::new(), output: VecDeque::new() }
+impl<R: BufRead> Utf16Decoder<R> {
+    pub fn new(input: R, order: ByteOrder) -> Utf16Decoder<R> {
+        Utf16Decoder { input, order, undecoded: Vec::new(), output: VecDeque::new() }
     }
 
     /// Converts as much of `undecoded` as possible, and appends it to `output`.
@@ -100,7 +100,7 @@ impl<R: BufRead> Utf8<R> {
     }
 }
 
-impl<R: BufRead> Read for Utf8<R> {
+impl<R: BufRead> Read for Utf16Decoder<R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         // Returning 0 bytes would signal the end of the input, so keep reading until a character is complete.
         let mut at_eof = false;
@@ -132,7 +132,7 @@ mod tests {
             assert_eq!(ByteOrder::of(&bytes), Some(order));
             for size in [1, 2, 3, 7, 100] {
                 let mut output = String::new();
-                let mut input = Utf8::new(BufReader::with_capacity(size, &bytes[..]), order);
+                let mut input = Utf16Decoder::new(BufReader::with_capacity(size, &bytes[..]), order);
                 assert_eq!(input.read_to_string(&mut output).ok(), Some(text.len()));
                 assert_eq!(output, text, "{size} bytes at a time");
             }
@@ -144,7 +144,7 @@ mod tests {
     fn incomplete_character_becomes_invalid_utf8() {
         for truncated in [&[b'a', 0, 0x3e, 0xd8][..], &[b'a', 0, b'b'], &[b'a', 0, 0x3e, 0xd8, b'b', 0]] {
             let mut output = Vec::new();
-            assert!(Utf8::new(truncated, ByteOrder::Little).read_to_end(&mut output).is_ok());
+            assert!(Utf16Decoder::new(truncated, ByteOrder::Little).read_to_end(&mut output).is_ok());
             assert_eq!(&output[..2], [b'a', INVALID_BYTE]);
         }
     }

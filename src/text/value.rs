@@ -3,7 +3,7 @@
 /// A value that is encoded as a single word, the same way in the network protocol and on disk.
 pub trait Word: Sized {
     /// What a valid word looks like, such as "yes or no". Error messages print it after "expected".
-    const LIKE: &'static str;
+    const EXPECTED: &'static str;
     /// Appends the encoded value to `out`.
     fn push_value(&self, out: &mut String);
     /// Parses a word. Returns `None` if it is invalid.
@@ -11,7 +11,7 @@ pub trait Word: Sized {
 }
 
 impl Word for bool {
-    const LIKE: &'static str = "yes or no";
+    const EXPECTED: &'static str = "yes or no";
 
     fn push_value(&self, out: &mut String) {
         let word = if *self { "yes" } else { "no" };
@@ -39,7 +39,7 @@ impl Word for bool {
 macro_rules! impl_word {
     ($($type:ty: $description:literal, $push:expr, $parse:expr;)+) => {$(
         impl Word for $type {
-            const LIKE: &'static str = $description;
+            const EXPECTED: &'static str = $description;
 
             fn push_value(&self, out: &mut String) {
                 // The type annotation lets a row omit the types of its closure's parameters.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::ids::{ClusterId, DiskId, EntryId, NodeId, Session};
-use crate::text::{push_quoted, push_quoted_plainly, quote, quoted_len, str_enum};
+use crate::text::{push_legacy_quoted, push_quoted, quote, quoted_len, str_enum};
 
 /// The maximum length of an entry's string, in bytes of UTF-8: 64 KiB.
 pub const MAX_TEXT_BYTES: usize = 64 * 1024;
@@ -89,7 +89,7 @@ impl KeyWrite {
     /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
         if self.legacy_quoting {
-            self.push_strings_with(out, push_quoted_plainly);
+            self.push_strings_with(out, push_legacy_quoted);
         } else {
             self.push_strings_with(out, push_quoted);
         }

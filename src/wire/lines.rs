@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::MAX_LINE_BYTES;
-use crate::text::{find, unpoisoned};
+use crate::text::{find_byte, unpoisoned};
 
 /// The size of a reader's first buffer. Ten thousand idle connections need 40 MiB.
 const INITIAL_BUFFER_BYTES: usize = 4 * 1024;
@@ -256,7 +256,7 @@ impl<R: Read> LineReader<R> {
     /// Returns the position in the buffer of the next `\n`. Continues where the previous search stopped.
     fn find_newline(&mut self) -> Option<usize> {
         let unsearched = &self.buffer[self.searched..self.end];
-        let Some(offset) = find(unsearched, b'\n') else {
+        let Some(offset) = find_byte(unsearched, b'\n') else {
             self.searched = self.end;
             return None;
         };

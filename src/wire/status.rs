@@ -200,12 +200,12 @@ fn parse_list<T>(word: &str, parse_item: impl Fn(NodeId, &mut Split<char>) -> Op
     Some(items)
 }
 
-// The trait `Word` defines the format of a value: `push_value` writes it, `read` parses it, and `LIKE` describes it in
+// The trait `Word` defines the format of a value: `push_value` writes it, `read` parses it, and `EXPECTED` describes it in
 // error messages.
 
 /// The value of `peers=`.
 impl Word for Vec<(NodeId, bool)> {
-    const LIKE: &'static str = "node_2:up,node_3:down or none";
+    const EXPECTED: &'static str = "node_2:up,node_3:down or none";
 
     fn push_value(&self, out: &mut String) {
         push_list(out, self, |(node, is_up)| {
@@ -224,7 +224,7 @@ impl Word for Vec<(NodeId, bool)> {
 
 /// The value of `progress=`.
 impl Word for Vec<(NodeId, Index, Index)> {
-    const LIKE: &'static str = "node_2:NEXT:MATCH,… or none";
+    const EXPECTED: &'static str = "node_2:NEXT:MATCH,… or none";
 
     fn push_value(&self, out: &mut String) {
         push_list(out, self, |(node, next_index, match_index)| format!("{node}:{next_index}:{match_index}"));
@@ -241,7 +241,7 @@ impl Word for Vec<(NodeId, Index, Index)> {
 
 /// The value of `untrusted=`.
 impl Word for Vec<(NodeId, String)> {
-    const LIKE: &'static str = "node_3:other-disk,… or none";
+    const EXPECTED: &'static str = "node_3:other-disk,… or none";
 
     fn push_value(&self, out: &mut String) {
         push_list(out, self, |(node, reason)| format!("{node}:{reason}"));
@@ -257,7 +257,7 @@ impl Word for Vec<(NodeId, String)> {
 
 /// A duration to a tenth of a second, as in `uptime=`.
 impl Word for Duration {
-    const LIKE: &'static str = "seconds like 12.3";
+    const EXPECTED: &'static str = "seconds like 12.3";
 
     fn push_value(&self, out: &mut String) {
         let tenths = self.subsec_millis() / 100;
@@ -271,7 +271,7 @@ impl Word for Duration {
 
 /// A range in milliseconds, as in `election-timeout-ms=`.
 impl Word for (Duration, Duration) {
-    const LIKE: &'static str = "milliseconds like 6000-10000";
+    const EXPECTED: &'static str = "milliseconds like 6000-10000";
 
     fn push_value(&self, out: &mut String) {
         let (min, max) = self;
@@ -288,7 +288,7 @@ impl Word for (Duration, Duration) {
 
 /// The time since an event, to a millisecond, as in `heard=`.
 impl Word for Option<Duration> {
-    const LIKE: &'static str = "seconds like 0.012, or never";
+    const EXPECTED: &'static str = "seconds like 0.012, or never";
 
     fn push_value(&self, out: &mut String) {
         match self {

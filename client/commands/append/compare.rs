@@ -15,7 +15,7 @@ use std::sync::Arc;
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::CommittedChange;
 use raft_lab::session::idempotent::{IdempotentRequest, Page, item_text};
-use raft_lab::text::{quote, shorten};
+use raft_lab::text::{quote, quote_excerpt};
 use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
@@ -98,7 +98,7 @@ impl StoredData {
             };
 
             if stored_text.as_ref() != line.text {
-                let stored_description = format!("entry {} has {}", line.id, shorten(&stored_text));
+                let stored_description = format!("entry {} has {}", line.id, quote_excerpt(&stored_text));
                 return Ok(Comparison::Different { offset, stored_description });
             }
         }
@@ -253,7 +253,7 @@ impl ListEnd<'_> {
             if value != self.lines[offset].text {
                 return Comparison::Different {
                     offset,
-                    stored_description: format!("the list has {}", shorten(value)),
+                    stored_description: format!("the list has {}", quote_excerpt(value)),
                 };
             }
         }

@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::WINDOW;
 use raft_lab::text::utf16::in_utf8;
-use raft_lab::text::{Word, shorten, unquote};
+use raft_lab::text::{Word, quote_excerpt, unquote};
 use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
 
 use crate::os::thread::start_thread;
@@ -222,13 +222,13 @@ fn quoted_part_of_log_line(line: &str) -> Result<&str, String> {
     if line.starts_with('"') {
         return Err("the output of `client get` needs --key".to_string());
     }
-    Err(format!("expected a line of `client log`, like 2@1 \"SET 5\", got {}", shorten(line)))
+    Err(format!("expected a line of `client log`, like 2@1 \"SET 5\", got {}", quote_excerpt(line)))
 }
 
 /// Returns the whole line if it starts with a quote, like `"cat"`.
 fn quoted_part_of_list_line(line: &str) -> Result<&str, String> {
     if !line.starts_with('"') {
-        return Err(format!("expected a line of `client get`, like \"cat\", got {}", shorten(line)));
+        return Err(format!("expected a line of `client get`, like \"cat\", got {}", quote_excerpt(line)));
     }
     Ok(line)
 }

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use raft_lab::session::changes::WINDOW;
-use raft_lab::text::shorten;
+use raft_lab::text::quote_excerpt;
 
 use super::compare::text_of;
 use super::input::InputChange;
@@ -38,7 +38,7 @@ impl Refusals {
     pub fn report(&mut self, writer: &Writer, error: &str) {
         let refused = self.recent_changes.iter().nth_back(writer.pending_count());
         if let Some(InputChange { change, line_number: Some(number) }) = refused {
-            print_stderr(format_args!("client: line {number} was refused: {}\n", shorten(text_of(change))));
+            print_stderr(format_args!("client: line {number} was refused: {}\n", quote_excerpt(text_of(change))));
         }
 
         self.first_error.get_or_insert_with(|| error.to_string());

@@ -20,7 +20,7 @@
 
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::CommittedChange;
-use raft_lab::text::shorten;
+use raft_lab::text::quote_excerpt;
 use raft_lab::types::Index;
 
 use super::compare::{Comparison, StoredData, text_of};
@@ -182,7 +182,7 @@ fn wait_for_all_commits(writer: &mut Writer, committed: &mut Vec<CommittedChange
 
 /// Returns a text such as `line 7 is "pay 6000", but entry 9@1 has "pay 60"`.
 fn describe_difference(line_number: u64, change: &Change, stored_description: &str) -> String {
-    let input_text = shorten(text_of(change));
+    let input_text = quote_excerpt(text_of(change));
     format!("line {line_number} is {input_text}, but {stored_description}")
 }
 

@@ -4,7 +4,7 @@
 //! without JavaScript. A row of the table is *visible* unless `--from`, `--to` or `--no-heartbeats` hides it.
 
 use raft_lab::event::quotes;
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 use raft_lab::verify::logs::{Logs, check_properties};
 
 use super::table::{Row, Table};
@@ -53,7 +53,7 @@ impl<'a> PageFile<'a> {
             return Ok(());
         }
 
-        let name = plain(self.name);
+        let name = escape_free_text(self.name);
         let rows = pluralize(row_count, "row");
         let (start, end) = table.visible_time_range();
         print_line(format_args!("{name}: {rows}, {start} to {end}"))
@@ -95,7 +95,7 @@ pub fn page_data(table: &Table) -> Json {
     let earlier_lines: Vec<Json> = rows_before_visible_range(table).map(row_to_json).collect();
     let visible_lines: Vec<Json> = table.visible_rows().map(row_to_json).collect();
 
-    let files = plain(&table.logs.files.join(", "));
+    let files = escape_free_text(&table.logs.files.join(", "));
     let mut header_notes = vec![format!("{} from {files}", pluralize(visible_lines.len(), "line"))];
     header_notes.extend(table.notes());
 

@@ -10,7 +10,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 
 use crate::exam::student::source::read_source;
 use crate::terminal::container;
@@ -173,5 +173,5 @@ pub fn lowercase_extension(file: &Path) -> String {
 pub fn read_error(path: &Path, error: &io::Error) -> String {
     let reason =
         container::explain_file_error_with_hint(error, "To run the exam in a container, see client/docs/exam.md");
-    plain(&format!("cannot read {}: {reason}", path.display()))
+    escape_free_text(&format!("cannot read {}: {reason}", path.display()))
 }

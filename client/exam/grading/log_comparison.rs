@@ -4,7 +4,7 @@
 //! several, or keep its log in another form. In doubt, the nodes pass. Only the positions of the strings and the length
 //! are compared, because correct nodes may add different data to an entry, such as the time of its arrival.
 
-use raft_lab::text::cut;
+use raft_lab::text::truncate_chars;
 
 use super::result::CheckError;
 use super::trial::Trial;
@@ -40,7 +40,7 @@ pub fn expect_equal_logs(trial: &mut Trial, texts: [&str; 2]) -> Result<(), Chec
     for (node, stored) in ALL_NODES.into_iter().zip(&later) {
         let logs: Vec<String> =
             stored.lists.iter().filter(|list| list.is_exact).map(|log| format_log(log, texts)).collect();
-        let text = format!("{node} has {}", cut(&logs.join(" and "), MAX_SHOWN_LIST_CHARS));
+        let text = format!("{node} has {}", truncate_chars(&logs.join(" and "), MAX_SHOWN_LIST_CHARS));
         evidence.push(EvidenceLine { at: trial.now(), text, remark: NO_REMARK, page_line: None });
     }
 

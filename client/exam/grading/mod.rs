@@ -43,7 +43,7 @@ use std::num::NonZero;
 use std::path::Path;
 use std::thread;
 
-use raft_lab::text::{nearest, plain};
+use raft_lab::text::{escape_free_text, nearest};
 
 use checks::{CHECKS, Check};
 use submissions::Submissions;
@@ -105,7 +105,7 @@ fn report_results(
     for (index, file) in submissions.rows.iter().enumerate() {
         let outcomes = result_collector.wait_for(index)?;
         let path = file.display().to_string();
-        let name = plain(&path);
+        let name = escape_free_text(&path);
 
         let summary = report::summarise(&outcomes);
         summary_lines.push_str(&format!("  {name}: {}\n", summary.text));

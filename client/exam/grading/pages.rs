@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 
 use super::checks::CheckOutcome;
 use super::report::replay_command;
@@ -25,7 +25,7 @@ const HTML_FILE: OutputFileKind = OutputFileKind {
 /// was not saved.
 pub fn save_pages(dir: &Path, file: &str, outcomes: &[CheckOutcome]) -> String {
     // `../ada/node.py` becomes `ada-node`. A leading `.` would hide the page, and a leading `-` would look like a flag.
-    let flat_name = plain(file).trim_end_matches(".py").replace(['/', '\\'], "-");
+    let flat_name = escape_free_text(file).trim_end_matches(".py").replace(['/', '\\'], "-");
     let name_prefix = flat_name.trim_start_matches(['.', '-']);
 
     let mut report_lines = String::new();
@@ -37,7 +37,9 @@ pub fn save_pages(dir: &Path, file: &str, outcomes: &[CheckOutcome]) -> String {
 
         let path = dir.join(format!("{name_prefix}-{}.html", check.name));
         let line = match save_page(&path, file, failure) {
-            Ok(()) => format!("  saved the replay of {}: {}\n", check.name, plain(&path.display().to_string())),
+            Ok(()) => {
+                format!("  saved the replay of {}: {}\n", check.name, escape_free_text(&path.display().to_string()))
+            }
             Err(error) => format!("  cannot save the replay of {}: {}\n", check.name, error.message()),
         };
         report_lines.push_str(&line);

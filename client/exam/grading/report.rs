@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 
 use super::checks::{CheckGroup, CheckOutcome, Grade};
 use super::problem::{Explanation, RULE_BECOME_LEADER, RULE_ONE_VOTER_SUFFICES};
@@ -50,7 +50,7 @@ pub fn format_report(file: &str, outcomes: &[CheckOutcome]) -> String {
     let table = format_table(outcomes);
     let failures = format_failures(outcomes, file);
     let summary = summarise(outcomes).text;
-    let name = plain(file);
+    let name = escape_free_text(file);
     format!("\n{name}\n{table}{failures}\n{name}: {summary}\n")
 }
 

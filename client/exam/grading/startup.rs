@@ -9,7 +9,7 @@
 
 use std::path::Path;
 
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 use raft_lab::types::NodeId;
 
 use super::directory::why_unreadable;
@@ -139,7 +139,7 @@ fn last_exam_call<'a>(trial: &'a Trial, node: NodeId) -> Option<&'a RecordedCall
 /// Fails with the message "`node` `symptom`", followed by a diagnosis if there is one.
 fn fail_with_symptom(trial: &mut Trial, node: NodeId, rule: &'static str, symptom: &str) -> Result<(), CheckError> {
     let exception = trial.find_last_exception(|source| source == node);
-    let exception = plain(exception.map_or(NO_EXCEPTION, |last| &last.exception.text));
+    let exception = escape_free_text(exception.map_or(NO_EXCEPTION, |last| &last.exception.text));
     let message = with_diagnosis(format!("{node} {symptom}"), trial.world, &exception);
 
     // `input()` raises this in the exam and in a container, but works in the student's terminal.

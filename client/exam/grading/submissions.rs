@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{self, Path, PathBuf};
 
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 
 use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, read_error, why_unreadable};
 use crate::exam::student::source::read_source;
@@ -173,7 +173,7 @@ impl Submissions {
 
         let mut section = "\nnot graded:\n".to_string();
         for (path, reason) in &self.ungraded {
-            let line = plain(&format!("{}: {reason}", path.display()));
+            let line = escape_free_text(&format!("{}: {reason}", path.display()));
             section.push_str(&format!("  {line}\n"));
         }
         section
@@ -282,7 +282,7 @@ fn is_online_text(row: &Path) -> bool {
         && why_unreadable(row).is_none()
 }
 
-/// Lists the first few files, with paths relative to `dir`. `plain` escapes control characters in their names.
+/// Lists the first few files, with paths relative to `dir`. `escape_free_text` escapes control characters in their names.
 fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
     const MAX_LISTED_FILES: usize = 5;
 
@@ -290,5 +290,5 @@ fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
     let list = files.iter().take(MAX_LISTED_FILES).map(name).collect::<Vec<_>>().join(", ");
 
     let omitted = files.len().saturating_sub(MAX_LISTED_FILES);
-    if omitted > 0 { plain(&format!("{list} and {omitted} more")) } else { plain(&list) }
+    if omitted > 0 { escape_free_text(&format!("{list} and {omitted} more")) } else { escape_free_text(&list) }
 }

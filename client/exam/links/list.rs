@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_lab::text::shorten;
+use raft_lab::text::quote_excerpt;
 
 use super::lines::{Line, join_lines, non_empty_lines};
 use super::name::{abbreviate_name, choose_name, find_address};
@@ -62,7 +62,7 @@ pub fn parse_list(text: &str) -> Option<List> {
     let mut student_lines = &lines[..];
     let mut columns = Columns::default();
     if let Some(index) = find_header(&lines) {
-        let quoted_header = shorten(&lines[index].text);
+        let quoted_header = quote_excerpt(&lines[index].text);
         warnings += &format!("client: skipping the header {quoted_header}, and any lines above it\n");
         student_lines = &lines[index + 1..];
         columns = Columns::from_header(&lines[index].text);

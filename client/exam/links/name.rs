@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use raft_lab::text::checksum::crc32;
-use raft_lab::text::cut;
+use raft_lab::text::truncate_chars;
 
 use super::scan::DELIMITERS;
 
@@ -109,7 +109,7 @@ const MAX_NAME_CHARS: usize = 256;
 
 /// Replaces the end of an overlong name by a checksum, so that names with the same beginning still differ.
 pub fn abbreviate_name(name: String) -> String {
-    let truncated = cut(&name, MAX_NAME_CHARS);
+    let truncated = truncate_chars(&name, MAX_NAME_CHARS);
     if truncated == name {
         return name;
     }

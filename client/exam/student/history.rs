@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::play::StubBehaviour;
-use raft_lab::text::{cut, plain};
+use raft_lab::text::{escape_free_text, truncate_chars};
 use raft_lab::types::NodeId;
 use raft_lab::wire::fault::Fault;
 
@@ -464,7 +464,7 @@ impl RecordedCall {
 // Texts for reports and for the web page.
 impl RecordedCall {
     pub fn request_text(&self) -> String {
-        cut(&self.request.to_string(), MAX_SHOWN_CHARS)
+        truncate_chars(&self.request.to_string(), MAX_SHOWN_CHARS)
     }
 
     pub fn response_text(&self) -> String {
@@ -475,7 +475,7 @@ impl RecordedCall {
             None if self.ended_at.is_some() => "no answer".to_string(),
             None => "no answer yet".to_string(),
         };
-        cut(&text, MAX_SHOWN_CHARS)
+        truncate_chars(&text, MAX_SHOWN_CHARS)
     }
 
     /// Returns the page line that shows only the request. `lane` is the caller.
@@ -504,7 +504,7 @@ fn format_fault(reason: &str) -> String {
     let last_line = reason.lines().last().unwrap_or_default();
     let class_and_message = last_line.strip_prefix("<class '").and_then(|rest| rest.split_once("'>:"));
     let (class, message) = class_and_message.unwrap_or(("exception", last_line));
-    format!("{class}: {}", plain(message))
+    format!("{class}: {}", escape_free_text(message))
 }
 
 /// Formats the call as `node_1 → node_2  request_vote(5, 1) = True`.

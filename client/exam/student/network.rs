@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
-use raft_lab::text::{plain, unpoisoned};
+use raft_lab::text::{escape_free_text, unpoisoned};
 use raft_lab::types::NodeId;
 use raft_lab::wire::socket;
 
@@ -143,7 +143,7 @@ impl Network {
                 "ok".to_string()
             }
             ["unseen", sender, ..] => {
-                let warning = format!("{} {}", parse_node(sender), plain(&words[2..].join(" ")));
+                let warning = format!("{} {}", parse_node(sender), escape_free_text(&words[2..].join(" ")));
                 self.history().unrecorded_traffic_warning.get_or_insert(warning);
                 "ok".to_string()
             }

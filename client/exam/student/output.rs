@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 use std::sync::Mutex;
 
-use raft_lab::text::{plain, unpoisoned};
+use raft_lab::text::{escape_free_text, unpoisoned};
 use raft_lab::types::NodeId;
 
 use super::network::Network;
@@ -75,14 +75,14 @@ impl OutputReader {
         let kind = unpoisoned(self.traceback_parsers.lock()).entry(node).or_default().classify(text, student_file);
 
         // Escape control characters, so that they cannot affect the terminal.
-        let escaped = plain(text);
+        let escaped = escape_free_text(text);
         if kind != LineKind::LibraryFrame {
             (self.handler)(node, &escaped);
         }
         *unpoisoned(self.last_line.lock()) = escaped;
 
         if let LineKind::Exception(exception) = kind {
-            network.record_exception(node, PrintedException { text: plain(&exception.text), ..exception });
+            network.record_exception(node, PrintedException { text: escape_free_text(&exception.text), ..exception });
         }
     }
 

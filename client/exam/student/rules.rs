@@ -15,7 +15,7 @@
 use std::collections::BTreeSet;
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 use raft_lab::types::NodeId;
 
 use super::history::{Caller, History, LineRef, NodeState, RUN_START, RecordedCall};
@@ -35,7 +35,12 @@ pub struct EvidenceLine {
 
 impl EvidenceLine {
     pub fn printed(at: f64, node: NodeId, text: &str) -> EvidenceLine {
-        EvidenceLine { at, text: format!("{node} prints: {}", plain(text)), remark: NO_REMARK, page_line: None }
+        EvidenceLine {
+            at,
+            text: format!("{node} prints: {}", escape_free_text(text)),
+            remark: NO_REMARK,
+            page_line: None,
+        }
     }
 }
 

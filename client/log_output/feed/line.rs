@@ -11,7 +11,7 @@ use std::sync::Arc;
 use raft_lab::event::mark::Mark;
 use raft_lab::event::{Event, paint};
 use raft_lab::order;
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 
 /// One line of a node's log output, and the event parsed from it.
 #[derive(Clone)]
@@ -32,7 +32,7 @@ impl WatchedLine {
         let text_without_mark = Mark::strip(text);
         match text_without_mark.parse::<Event>() {
             Ok(event) => WatchedLine::new(text, event),
-            Err(_) => WatchedLine { text: plain(text), event: None },
+            Err(_) => WatchedLine { text: escape_free_text(text), event: None },
         }
     }
 

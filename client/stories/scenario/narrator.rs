@@ -16,7 +16,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 
 use raft_lab::event::EventKind;
 use raft_lab::stdio;
-use raft_lab::text::{cut, escape_controls};
+use raft_lab::text::{escape_controls, truncate_chars};
 
 use crate::log_output::feed::WatchedLine;
 use crate::terminal::output::{Failure, ignore_closed_output, print_raw};
@@ -237,7 +237,7 @@ fn wait_for_enter() -> Result<(), Failure> {
 
 /// Returns the text of the line, truncated to [`MAX_LOG_LINE_WIDTH`] characters.
 pub fn truncate_line(line: &WatchedLine) -> String {
-    cut(line.text(), MAX_LOG_LINE_WIDTH)
+    truncate_chars(line.text(), MAX_LOG_LINE_WIDTH)
 }
 
 /// Returns true if the line reports a commit or an injected fault. All nodes log such lines with nearly the same text.

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use raft_lab::settings;
-use raft_lab::text::{MAX_NUMBER, shorten};
+use raft_lab::text::{MAX_NUMBER, quote_excerpt};
 
 use crate::terminal::output::Failure;
 
@@ -89,7 +89,7 @@ pub fn parse_integer(name: &str, text: &str, min: u64, max: u64) -> Result<u64, 
     // The value may be too large for a `u64`, so compare it as an `f64`.
     let exceeds_max = text.parse::<f64>().is_ok_and(|value| value > max as f64);
     if accepts_any_positive && !exceeds_max {
-        Err(Failure::Usage(format!("{name}: expected a positive integer, got {}", shorten(text))))
+        Err(Failure::Usage(format!("{name}: expected a positive integer, got {}", quote_excerpt(text))))
     } else {
         Err(Failure::Usage(format!("{name}: {message_with_range}")))
     }

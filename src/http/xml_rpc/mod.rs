@@ -15,7 +15,7 @@ mod value;
 
 use std::fmt;
 
-use crate::text::plain;
+use crate::text::escape_free_text;
 use reader::XmlReader;
 pub use value::Value;
 use value::{escape, join_with_commas};
@@ -61,8 +61,8 @@ impl MethodCall {
 /// Formats the call like `request_vote(5, 2)`.
 impl fmt::Display for MethodCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // `plain` escapes the name without quoting it.
-        let method = plain(&self.method);
+        // `escape_free_text` escapes the name without quoting it.
+        let method = escape_free_text(&self.method);
         let params = join_with_commas(&self.params, Value::to_string);
         write!(f, "{method}({params})")
     }

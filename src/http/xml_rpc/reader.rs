@@ -10,7 +10,7 @@
 //! ```
 
 use super::value::Value;
-use crate::text::shorten;
+use crate::text::quote_excerpt;
 
 /// The maximum nesting depth of arrays and structs, which bounds the parser's recursion.
 pub(super) const MAX_DEPTH: usize = 16;
@@ -50,7 +50,7 @@ impl<'a> XmlReader<'a> {
         let declares_other_encoding = lowercase.contains("encoding") && !lowercase.contains("utf-8");
         // Another encoding is a problem only for non-ASCII text, since ASCII is the same in all likely encodings.
         if declares_other_encoding && !text.is_ascii() {
-            return Err(format!("expected UTF-8, got {}", shorten(declaration.trim())));
+            return Err(format!("expected UTF-8, got {}", quote_excerpt(declaration.trim())));
         }
 
         Ok(XmlReader { rest, self_closing: None, value_count: 0 })
@@ -100,8 +100,8 @@ impl<'a> XmlReader<'a> {
             return Ok(());
         }
 
-        // `shorten` returns a quoted excerpt, or the word "nothing" at the end of the input.
-        let got = shorten(self.rest.trim());
+        // `quote_excerpt` returns a quoted excerpt, or the word "nothing" at the end of the input.
+        let got = quote_excerpt(self.rest.trim());
         Err(format!("expected <{tag}>, got {got}"))
     }
 
@@ -155,7 +155,7 @@ impl<'a> XmlReader<'a> {
         let is_opening_tag = |name: &str| !name.starts_with('/');
         let type_tag = if text.trim().is_empty() { self.consume_if(is_opening_tag) } else { None };
         let Some(kind) = type_tag else {
-            return Err(format!("expected </value>, got {}", shorten(self.rest)));
+            return Err(format!("expected </value>, got {}", quote_excerpt(self.rest)));
         };
 
         let value = match kind {
@@ -225,7 +225,7 @@ impl<'a> XmlReader<'a> {
             } else if let Some(reference) = markup.strip_prefix('&') {
                 let (name, after_reference) = reference.split_once(';').unwrap_or((reference, ""));
                 let Some(c) = resolve_reference(name) else {
-                    return Err(format!("expected a reference like &amp; or &#38;, got {}", shorten(markup)));
+                    return Err(format!("expected a reference like &amp; or &#38;, got {}", quote_excerpt(markup)));
                 };
                 text.push(c);
                 self.rest = after_reference;
@@ -242,7 +242,7 @@ fn parse_scalar(kind: &str, text: String) -> Result<Value, String> {
     // Apache's XML-RPC library adds types with the prefix `ex:`, such as `ex:nil`.
     let unprefixed_kind = kind.strip_prefix("ex:").unwrap_or(kind);
     let word = text.trim();
-    let invalid_value = || format!("expected a value of type {kind}, got {}", shorten(word));
+    let invalid_value = || format!("expected a value of type {kind}, got {}", quote_excerpt(word));
 
     match unprefixed_kind {
         "string" => Ok(Value::Text(text)),
@@ -256,7 +256,7 @@ fn parse_scalar(kind: &str, text: String) -> Result<Value, String> {
         "int" | "i1" | "i2" | "i4" | "i8" | "biginteger" => word.parse().map(Value::Int).map_err(|_| invalid_value()),
         "double" | "float" | "bigdecimal" => word.parse().map(Value::Double).map_err(|_| invalid_value()),
 
-        _ => Err(format!("expected a type like int or string, got {}", shorten(kind))),
+        _ => Err(format!("expected a type like int or string, got {}", quote_excerpt(kind))),
     }
 }
 

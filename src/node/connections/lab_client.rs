@@ -10,7 +10,7 @@ use crate::http::{Head, HttpError, Response, Service, cross_site, server};
 use crate::node::limits::XML_RPC_UNCOUNTED_BYTES;
 use crate::node::replies::reply::Reply;
 use crate::settings::cluster::Cluster;
-use crate::text::shorten;
+use crate::text::quote_excerpt;
 use crate::types::{MAX_TEXT_BYTES, Role};
 use crate::wire::client::{Answer, Request};
 use crate::wire::lines::Budget;
@@ -137,7 +137,7 @@ fn to_request(call: MethodCall) -> Result<Request, String> {
         "is_leader" if call.params.is_empty() => Ok(Request::Status),
         "is_leader" => Err(format!("is_leader takes no parameters, got {}", call.params.len())),
         "leader_receive_log" => to_append_request(&call.params),
-        method => Err(format!("unknown method {}: expected is_leader or leader_receive_log", shorten(method))),
+        method => Err(format!("unknown method {}: expected is_leader or leader_receive_log", quote_excerpt(method))),
     }
 }
 

@@ -14,7 +14,7 @@ use super::link::{Outbound, hello_line};
 use crate::event::{Address, Reason};
 use crate::node::limits::{CONNECT_TIMEOUT, HELLO_TIMEOUT, LOOP_WRITE_TIMEOUT, LOOPBACK_CONNECT_TIMEOUT};
 use crate::node::sockets::{is_transient, write_with_retry};
-use crate::text::{cut, quote, shorten};
+use crate::text::{quote, quote_excerpt, truncate_chars};
 use crate::types::{Hello, NodeId};
 use crate::wire::client::{Answer, ErrorCode};
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
@@ -188,8 +188,8 @@ pub fn error_code(line: &str) -> Option<ErrorCode> {
 pub fn describe_answer(line: &str) -> String {
     const MAX_MESSAGE_CHARS: usize = 300;
     match Answer::decode(line) {
-        Ok(Answer::Error { text, .. }) => quote(&cut(&text, MAX_MESSAGE_CHARS)),
-        _ => shorten(line),
+        Ok(Answer::Error { text, .. }) => quote(&truncate_chars(&text, MAX_MESSAGE_CHARS)),
+        _ => quote_excerpt(line),
     }
 }
 

@@ -11,7 +11,7 @@ use super::limits::TrialStore;
 use super::write::{ENCODING_SAMPLE, HEADER, VERSION};
 use crate::store::limits::{MAX_KEYS, MAX_LIST_BYTES, MAX_LIST_VALUES, MAX_STORE_BYTES};
 use crate::text::utf16::in_utf8;
-use crate::text::{TextError, Tokens, number, quote, shorten};
+use crate::text::{TextError, Tokens, number, quote, quote_excerpt};
 use crate::tools::session::change::Change;
 use crate::types::{ClientId, EntryId, KeyWrite, LOG_KEY, MAX_TEXT_BYTES, MAX_VALUES, WriteKind};
 use crate::wire::MAX_LINE_BYTES;
@@ -155,7 +155,7 @@ impl Parser {
         match self.stage {
             Stage::BeforeHeader => self.read_header(line),
             Stage::Data => self.read_item(line_number, line),
-            Stage::AfterEnd => Err(TextError(format!("expected nothing after `end`, found {}", shorten(line)))),
+            Stage::AfterEnd => Err(TextError(format!("expected nothing after `end`, found {}", quote_excerpt(line)))),
         }
     }
 
@@ -169,7 +169,7 @@ impl Parser {
             Some(version) if version > VERSION => {
                 Err(TextError(format!("the file has version {version}, so it needs a newer client")))
             }
-            _ => Err(TextError(format!("expected `{HEADER} {VERSION}`, found {}", shorten(line)))),
+            _ => Err(TextError(format!("expected `{HEADER} {VERSION}`, found {}", quote_excerpt(line)))),
         }
     }
 
@@ -181,7 +181,7 @@ impl Parser {
             "value" => self.read_value(&mut tokens)?,
             "encoding" => check_encoding(&mut tokens)?,
             "end" => self.stage = Stage::AfterEnd,
-            word => return Err(tokens.unknown(&["string", "key", "value", "end"], word)),
+            word => return Err(tokens.unknown_keyword(&["string", "key", "value", "end"], word)),
         }
 
         if is_blank_or_comment(tokens.peek_rest().trim_start()) { Ok(()) } else { tokens.end() }
@@ -244,7 +244,7 @@ fn read_list_key(tokens: &mut Tokens) -> Result<Arc<str>, TextError> {
         return Err(tokens.error(format_args!("the key \"{LOG_KEY}\" holds the strings, so use `string` lines")));
     }
 
-    while tokens.begins("changed=") || tokens.begins("values=") {
+    while tokens.next_starts_with("changed=") || tokens.next_starts_with("values=") {
         tokens.word("a field")?;
     }
     Ok(key)

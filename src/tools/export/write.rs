@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::limits::TrialStore;
 use super::warning::Warning;
-use crate::text::{plain, quote};
+use crate::text::{escape_free_text, quote};
 use crate::types::{EntryId, WriteKind};
 
 /// The first line, without the version.
@@ -184,12 +184,12 @@ impl LineWriter<'_> {
 
     fn comment(&mut self, text: &str) -> io::Result<()> {
         // A path can contain a newline.
-        self.line(&format!("# {}", plain(text)), None)
+        self.line(&format!("# {}", escape_free_text(text)), None)
     }
 
     fn line(&mut self, text: &str, only_in: Option<&Path>) -> io::Result<()> {
         match only_in {
-            Some(dir) => writeln!(self.out, "{text} # only in {}", plain(&dir.to_string_lossy())),
+            Some(dir) => writeln!(self.out, "{text} # only in {}", escape_free_text(&dir.to_string_lossy())),
             None => writeln!(self.out, "{text}"),
         }
     }

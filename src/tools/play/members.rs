@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use crate::text::{Strings, TextError, Tokens, quote};
+use crate::text::{QuoteScanner, TextError, Tokens, quote};
 use crate::types::NodeId;
 use crate::types::field::parse_node_name_or_number;
 
@@ -262,7 +262,7 @@ pub(super) fn split_list(text: &str) -> Vec<&str> {
 
 /// Splits a line at whitespace, except inside a quoted string. Punctuation stays attached to its word.
 pub(super) fn split_words(line: &str) -> impl Iterator<Item = &str> + Clone {
-    let mut quote_scanner = Strings::default();
+    let mut quote_scanner = QuoteScanner::default();
     let is_separator = move |c: char| {
         let is_inside_quotes = quote_scanner.step(c);
         c.is_whitespace() && !is_inside_quotes

@@ -15,7 +15,7 @@ use super::claims::Claim;
 use super::goal::MAX_GOALS;
 use super::instruction::Instruction;
 use super::members::{Members, ParseClaim};
-use crate::text::shorten;
+use crate::text::quote_excerpt;
 
 /// The maximum size of a story, in bytes.
 pub const MAX_STORY_BYTES: usize = 64 * 1024;
@@ -117,5 +117,5 @@ impl<C> Line<C> {
 }
 
 fn line_error(number: usize, text: &str, reason: &str) -> String {
-    format!("line {number}, {}: {reason}", shorten(text))
+    format!("line {number}, {}: {reason}", quote_excerpt(text))
 }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 
 use crate::common::{SLOW_TIMERS, TempDir, TestCluster, client_harness, free_port};
 
@@ -79,7 +79,11 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
     command.env("DATA_DIR", "données").current_dir(working_dir.path());
     cluster.start_node_with(follower, command);
     let path_end = Path::new(working_dir.path().file_name().unwrap()).join("données");
-    cluster.wait_for_log_lines(follower, &format!("{}, so it neither votes", plain(path_end.to_str().unwrap())), 1);
+    cluster.wait_for_log_lines(
+        follower,
+        &format!("{}, so it neither votes", escape_free_text(path_end.to_str().unwrap())),
+        1,
+    );
     // The other follower may have refused the node first, and `status` needs the leader's verdict too.
     for node in cluster.other_nodes(follower) {
         cluster.wait_for_log_lines(node, &format!("node_{follower} connected with unknown disk"), 1);

@@ -16,7 +16,7 @@
 //! - `shows` and `needs` are lists of keys. An arrow leads from a key in `shows` to each matching key in `needs`.
 
 use raft_lab::http::xml_rpc::Value;
-use raft_lab::text::{cut, quote};
+use raft_lab::text::{quote, truncate_chars};
 use raft_lab::types::NodeId;
 
 use super::{CANDIDATE, FOLLOWER, LEADER, PageWriter, RepeatKind};
@@ -86,7 +86,7 @@ impl PageWriter {
     /// Shows the client's request to append a string, and its outcome so far.
     fn push_client_line(&mut self, call: &RecordedCall, outcome: WriteState) {
         let Some(text) = call.appended_text() else { return };
-        let quoted_string = quote(&cut(text, MAX_SHOWN_STRING_CHARS));
+        let quoted_string = quote(&truncate_chars(text, MAX_SHOWN_STRING_CHARS));
         self.lines.push(note::line_for_write(self.last_line_time, &quoted_string, outcome));
     }
 
@@ -188,7 +188,7 @@ impl PageWriter {
     fn quote_carried_string(&self, call: &RecordedCall) -> String {
         let carried_strings = self.appended_strings.iter().filter(|text| !text.is_empty() && call.contains_text(text));
         let Some(longest) = carried_strings.max_by_key(|text| text.len()) else { return String::new() };
-        quote(&cut(longest, MAX_SHOWN_STRING_CHARS))
+        quote(&truncate_chars(longest, MAX_SHOWN_STRING_CHARS))
     }
 }
 

@@ -19,7 +19,7 @@ mod calls;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raft_lab::text::{TimeOfDay, cut};
+use raft_lab::text::{TimeOfDay, truncate_chars};
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::fault::Fault;
 
@@ -177,7 +177,8 @@ impl PageWriter {
         }
         self.remember_shown(at, node, RepeatKind::PrintedException, exception);
 
-        let data = members! { kind: "raised", call: cut(exception, MAX_SHOWN_EXCEPTION_CHARS).as_str(), words: "" };
+        let data =
+            members! { kind: "raised", call: truncate_chars(exception, MAX_SHOWN_EXCEPTION_CHARS).as_str(), words: "" };
         self.push_line(at, node, &format!("{node} prints {exception}"), data);
     }
 

@@ -6,7 +6,7 @@
 //! simulated clock, and a `LocalTime` is a time on that clock.
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 use raft_lab::types::NodeId;
 
 use super::connections::{DatagramPorts, Endpoint, InFlightMessage, MessageKind, NO_CONNECTION, REQUIRED_PORT, Side};
@@ -177,5 +177,5 @@ fn parse_response(body: &[u8]) -> MethodResponse {
 fn exception_location(body: &[u8]) -> Option<String> {
     let (_, rest) = str::from_utf8(body).ok()?.split_once("<!-- raised in ")?;
     let (location, _) = rest.split_once(" -->")?;
-    Some(plain(location))
+    Some(escape_free_text(location))
 }

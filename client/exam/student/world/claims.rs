@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use raft_lab::play::{Finding, Members, ParseClaim};
-use raft_lab::text::{Strings, quote, unquote};
+use raft_lab::text::{QuoteScanner, quote, unquote};
 use raft_lab::types::NodeId;
 use raft_lab::types::field::parse_node_name_or_number;
 
@@ -159,7 +159,7 @@ fn parse_append(text: &str) -> Result<Pattern, String> {
 
 /// Normalises a call for comparison: converts single quotes to double quotes, and removes whitespace outside strings.
 fn normalize_call(text: &str) -> String {
-    let mut string_tracker = Strings::default();
+    let mut string_tracker = QuoteScanner::default();
     let mut normalized = String::new();
     for c in text.replace('\'', "\"").chars() {
         let is_in_string = string_tracker.step(c);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use raft_lab::play::network::{MessageLog, MessageRecord};
 use raft_lab::play::{CommandHelp, Instruction, Line, Story, parse_story};
-use raft_lab::text::cut;
+use raft_lab::text::truncate_chars;
 
 use super::claims::StudentClaim;
 use super::connections::{InFlightMessage, MessageKind};
@@ -239,7 +239,7 @@ fn message_text(history: &History, message: &InFlightMessage) -> String {
         MessageKind::Response { .. } => format!("{} = {}", call.request_text(), call.response_text()),
         _ => call.request_text(),
     };
-    cut(&text, MAX_MESSAGE_CHARS)
+    truncate_chars(&text, MAX_MESSAGE_CHARS)
 }
 
 impl Player for StudentPlayer {

@@ -4,7 +4,7 @@
 //! `scheduler.rs` lets a process run for one *turn*. The turn ends when the process exits, or reports that it is
 //! *idle*, which means that all its threads are blocked.
 
-use raft_lab::text::plain;
+use raft_lab::text::escape_free_text;
 use raft_lab::types::NodeId;
 
 use super::connections::{Port, REQUIRED_PORT};
@@ -86,14 +86,16 @@ impl World {
                 }
                 ProcessMessage::UnknownHost(host) => {
                     self.history.unknown_host =
-                        Some(UnknownHostLookup { at: self.now(), node: id, host: plain(&host) });
+                        Some(UnknownHostLookup { at: self.now(), node: id, host: escape_free_text(&host) });
                 }
                 ProcessMessage::Accepted => self.node_or_default(id).has_accepted_connection = true,
                 ProcessMessage::Imported(module) => {
-                    self.history.external_imports.insert(plain(&module));
+                    self.history.external_imports.insert(escape_free_text(&module));
                 }
                 ProcessMessage::UnrecordedTraffic(description) => {
-                    self.history.unrecorded_traffic_warning.get_or_insert(format!("{id} {}", plain(&description)));
+                    self.history
+                        .unrecorded_traffic_warning
+                        .get_or_insert(format!("{id} {}", escape_free_text(&description)));
                 }
 
                 // The network.

@@ -28,7 +28,7 @@ use super::{processes, runs};
 use crate::event::mark::{Mark, RunId};
 use crate::event::notice::LINES_LOST;
 use crate::event::{EntryText, Event, EventKind};
-use crate::text::utf16::Utf8;
+use crate::text::utf16::Utf16Decoder;
 use crate::types::NodeId;
 
 /// The maximum number of lines across all files, which are all held in memory.
@@ -117,7 +117,7 @@ impl LogReader {
         match encoding::detect(head) {
             FileKind::Utf8 => self.read_utf8(name, input),
             FileKind::Utf16(byte_order) => {
-                let converted_to_utf8 = BufReader::new(Utf8::new(input, byte_order));
+                let converted_to_utf8 = BufReader::new(Utf16Decoder::new(input, byte_order));
                 self.read_utf8(name, converted_to_utf8)
             }
             FileKind::Other(description) => Err(LogReadError::NoLog(name.to_owned(), description)),

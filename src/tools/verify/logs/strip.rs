@@ -12,7 +12,7 @@ use std::borrow::Cow;
 use crate::event::mark::Mark;
 use crate::event::paint::without_colors;
 use crate::event::{Event, EventKind};
-use crate::text::Strings;
+use crate::text::QuoteScanner;
 use crate::types::NodeId;
 use crate::types::field::parse_node_id;
 
@@ -49,7 +49,7 @@ pub fn strip(line: &str) -> Cow<'_, str> {
 fn prefix_len(line: &str) -> usize {
     let mut first_without_term = None;
     // `step` takes the next byte, and returns whether a quoted string is open after it.
-    let mut quote_scanner = Strings::default();
+    let mut quote_scanner = QuoteScanner::default();
     let mut is_quoted = false;
 
     for (offset, byte) in line.bytes().enumerate() {
