@@ -7,7 +7,7 @@ use raft_lab::program;
 
 fn main() -> ExitCode {
     // As PID 1 of a container, run the node in a child process, so that Ctrl-C works.
-    if let Some(exit_code) = program::as_child_of_process_1() {
+    if let Some(exit_code) = program::run_in_child_if_pid_1() {
         return exit_code;
     }
 
