@@ -74,7 +74,7 @@ fn report(export: &Export) -> Result<(), Failure> {
     }
 
     let counts = format_counts(export.string_count(), export.key_count());
-    if !export.warnings.iter().any(Warning::is_doubt) {
+    if !export.warnings.iter().any(Warning::makes_data_uncertain) {
         print_stderr(format_args!("exported {counts}\n"));
         return Ok(());
     }

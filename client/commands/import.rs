@@ -128,7 +128,7 @@ fn file_error(name: &str, error: ParseError) -> Failure {
             "{name} is empty; nothing was imported\n\
              help: the export may have failed. With docker exec or docker run, - also needs the option -i"
         ),
-        ParseError::Cut => format!(
+        ParseError::Truncated => format!(
             "{name} is cut off: its last line is not `end`; nothing was imported\n\
              help: use a complete file. If there is none, delete any unfinished line, and add the line `end`"
         ),

@@ -87,13 +87,13 @@ impl Log {
 
 /// All logs and snapshots of one cluster.
 #[derive(Default)]
-pub(super) struct Copies {
+pub(super) struct ClusterCopies {
     pub(super) logs: Vec<Log>,
     pub(super) snapshots: Vec<Snapshot>,
     origin: Origin,
 }
 
-impl Copies {
+impl ClusterCopies {
     fn add(&mut self, directory: Salvaged, origin: Origin) {
         self.origin.cluster = self.origin.cluster.or(origin.cluster);
         self.origin.random_ids.extend(origin.random_ids);
@@ -122,8 +122,8 @@ impl Copies {
 }
 
 /// Returns the copies of each cluster, starting with the cluster that has the most up-to-date log.
-pub(super) fn group_by_cluster(directories: Vec<Salvaged>) -> Vec<Copies> {
-    let mut by_id: BTreeMap<ClusterId, Copies> = BTreeMap::new();
+pub(super) fn group_by_cluster(directories: Vec<Salvaged>) -> Vec<ClusterCopies> {
+    let mut by_id: BTreeMap<ClusterId, ClusterCopies> = BTreeMap::new();
     let mut without_id = Vec::new();
     for directory in directories {
         let origin = Origin::of(&directory);
@@ -133,11 +133,11 @@ pub(super) fn group_by_cluster(directories: Vec<Salvaged>) -> Vec<Copies> {
         }
     }
 
-    let mut clusters: Vec<Copies> = by_id.into_values().collect();
-    clusters.sort_by_key(Copies::end);
+    let mut clusters: Vec<ClusterCopies> = by_id.into_values().collect();
+    clusters.sort_by_key(ClusterCopies::end);
     clusters.reverse();
     if clusters.is_empty() {
-        clusters.push(Copies::default());
+        clusters.push(ClusterCopies::default());
     }
 
     // Format 1 has no cluster id, and damage can destroy it.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use super::copies::{Copies, Log};
+use super::copies::{ClusterCopies, Log};
 use crate::disk::salvage::Snapshot;
 use crate::types::{Entry, EntryId, Index, Term};
 
@@ -40,7 +40,7 @@ impl FilledLog<'_> {
     }
 }
 
-pub(super) fn fill<'a>(log: &'a Log, copies: &'a Copies) -> FilledLog<'a> {
+pub(super) fn fill<'a>(log: &'a Log, copies: &'a ClusterCopies) -> FilledLog<'a> {
     let mut filler = Filler { log, copies, end: log.end(), entries: BTreeMap::new() };
 
     let mut index = filler.end.index;
@@ -65,7 +65,7 @@ pub(super) fn fill<'a>(log: &'a Log, copies: &'a Copies) -> FilledLog<'a> {
 
 struct Filler<'a> {
     log: &'a Log,
-    copies: &'a Copies,
+    copies: &'a ClusterCopies,
     end: EntryId,
     /// The entries that are chosen so far.
     entries: BTreeMap<Index, &'a Entry>,

@@ -31,7 +31,7 @@ pub struct Import {
 pub enum ParseError {
     Empty,
     /// The file has no line `end`.
-    Cut,
+    Truncated,
     Line {
         number: usize,
         problem: String,
@@ -59,7 +59,7 @@ impl Import {
             }
             match parser.add_line(number, &line) {
                 Ok(()) => {}
-                Err(_) if is_unfinished && parser.stage == Stage::Data => return Err(ParseError::Cut),
+                Err(_) if is_unfinished && parser.stage == Stage::Data => return Err(ParseError::Truncated),
                 Err(TextError(problem)) => return Err(ParseError::Line { number, problem }),
             }
         }
@@ -199,7 +199,7 @@ impl Parser {
     fn finish(self) -> Result<Import, ParseError> {
         match self.stage {
             Stage::BeforeHeader => return Err(ParseError::Empty),
-            Stage::Data => return Err(ParseError::Cut),
+            Stage::Data => return Err(ParseError::Truncated),
             Stage::AfterEnd => {}
         }
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::copies::{Copies, Log};
+use super::copies::{ClusterCopies, Log};
 use super::replay::Replay;
 use super::warning::Warning;
 use super::write::Export;
 use crate::types::{NodeId, majority};
 
 /// The first of `replays` must be the most up-to-date one.
-pub(super) fn warn_of_losses(export: &mut Export, copies: &Copies, replays: &[Replay]) {
+pub(super) fn warn_of_losses(export: &mut Export, copies: &ClusterCopies, replays: &[Replay]) {
     warn_of_gaps(export, replays);
     warn_of_lost_ends(export, copies);
     warn_of_minority(export, copies);
@@ -43,7 +43,7 @@ fn warn_of_gaps(export: &mut Export, replays: &[Replay]) {
 
 /// A log with a damaged end may have had further entries. But they were never committed if a majority of the nodes have
 /// intact logs without them.
-fn warn_of_lost_ends(export: &mut Export, copies: &Copies) {
+fn warn_of_lost_ends(export: &mut Export, copies: &ClusterCopies) {
     let end = copies.end();
     let damaged_logs: Vec<&Log> = copies.logs.iter().filter(|log| log.is_end_damaged).collect();
     let intact_logs = copies.logs.iter().filter(|log| !log.is_end_damaged && log.end() == end);
@@ -60,7 +60,7 @@ fn warn_of_lost_ends(export: &mut Export, copies: &Copies) {
 }
 
 /// Only the logs of a majority are certain to have every committed entry.
-fn warn_of_minority(export: &mut Export, copies: &Copies) {
+fn warn_of_minority(export: &mut Export, copies: &ClusterCopies) {
     let Some(size) = copies.cluster_size() else { return };
     let dirs: BTreeSet<&Path> = copies.logs.iter().filter(|log| log.end().index > 0).map(|log| &*log.dir).collect();
 

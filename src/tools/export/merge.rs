@@ -13,14 +13,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::copies::{Copies, session_of};
+use super::copies::{ClusterCopies, session_of};
 use super::losses::warn_of_losses;
 use super::replay::{KeyChange, Replay, StringWrite, is_session_query};
-use super::write::{Export, ExportedList, ExportedString, UnusedWrite};
+use super::write::{AlternativeWrite, Export, ExportedList, ExportedString};
 use crate::types::{Command, Entry, EntryId, KeyWrite, LOG_KEY, Session, WriteKind};
 
 /// The first of `clusters` must have the most up-to-date log.
-pub(super) fn add_clusters(export: &mut Export, clusters: &[Copies]) {
+pub(super) fn add_clusters(export: &mut Export, clusters: &[ClusterCopies]) {
     for (cluster_number, copies) in clusters.iter().enumerate() {
         let replays = replay_all(copies);
         warn_of_losses(export, copies, &replays);
@@ -43,7 +43,7 @@ pub(super) fn add_clusters(export: &mut Export, clusters: &[Copies]) {
 }
 
 /// Replays each log, and each snapshot that no log starts with. The most up-to-date one comes first.
-fn replay_all(copies: &Copies) -> Vec<Replay<'_>> {
+fn replay_all(copies: &ClusterCopies) -> Vec<Replay<'_>> {
     let mut replays: Vec<Replay> = copies.logs.iter().map(|log| Replay::of_log(log, copies)).collect();
 
     for snapshot in &copies.snapshots {
@@ -89,13 +89,13 @@ fn add_lists(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: Op
         let is_outdated = newer.iter().any(|newer| newer.has_key_change(&last_change));
         if !is_outdated && chosen.values != list.values() {
             let values = list.values().to_vec();
-            exported.unused.push(UnusedWrite { dir: replay.dir.clone(), kind: WriteKind::Put, values });
+            exported.alternatives.push(AlternativeWrite { dir: replay.dir.clone(), kind: WriteKind::Put, values });
         }
     }
 }
 
 /// Adds the writes of the entries that are in no replayed log, unless a replay has applied them in another entry.
-fn add_unapplied_entries(export: &mut Export, copies: &Copies, replays: &[Replay]) {
+fn add_unapplied_entries(export: &mut Export, copies: &ClusterCopies, replays: &[Replay]) {
     let mut added = BTreeSet::new();
 
     for log in &copies.logs {
@@ -148,7 +148,7 @@ fn add_entry(export: &mut Export, entry: &Entry, dir: &Arc<Path>, replays: &[Rep
 fn add_key_write(export: &mut Export, entry: &Entry, write: &KeyWrite, dir: &Arc<Path>, replays: &[Replay]) {
     let change = KeyChange { key: &write.key, id: entry.id, session: session_of(entry), entry: Some(entry) };
     if !replays.iter().any(|replay| replay.has_key_change(&change)) {
-        let unused = UnusedWrite { dir: dir.clone(), kind: write.kind, values: write.values.clone() };
-        export.keys.entry(write.key.clone()).or_default().unused.push(unused);
+        let alternative = AlternativeWrite { dir: dir.clone(), kind: write.kind, values: write.values.clone() };
+        export.keys.entry(write.key.clone()).or_default().alternatives.push(alternative);
     }
 }

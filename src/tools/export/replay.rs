@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::copies::{Copies, Log, session_of};
+use super::copies::{ClusterCopies, Log, session_of};
 use super::fill::{FilledLog, fill};
 use crate::disk::LogPrefix;
 use crate::disk::salvage::Snapshot;
@@ -39,7 +39,7 @@ impl<'a> Replay<'a> {
         Replay::new(&snapshot.dir, FilledLog { snapshot: Some(snapshot), ..FilledLog::default() })
     }
 
-    pub(super) fn of_log(source: &'a Log, copies: &'a Copies) -> Replay<'a> {
+    pub(super) fn of_log(source: &'a Log, copies: &'a ClusterCopies) -> Replay<'a> {
         let mut replay = Replay::new(&source.dir, fill(source, copies));
         replay.source = Some(source);
 

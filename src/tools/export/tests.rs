@@ -112,7 +112,7 @@ impl Rescue {
         let text = text.replace(r"\\", "/").replace(&self.path("").display().to_string().replace('\\', "/"), "");
         let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("encoding ")).collect();
         assert_eq!(lines[1..lines.len() - 1], Vec::from_iter(expected.lines().map(str::trim)));
-        assert_eq!(export.warnings.iter().any(Warning::is_doubt), is_doubtful);
+        assert_eq!(export.warnings.iter().any(Warning::makes_data_uncertain), is_doubtful);
     }
 }
 
@@ -223,7 +223,7 @@ fn logs_of_a_minority_are_a_doubt() {
     let rescue = Rescue::new();
     rescue.wal(1, "1@1 no-op").wal(2, "vote term=1 for=none");
     let warnings = rescue.read().unwrap().warnings;
-    assert!(matches!(warnings[..], [Warning::Minority { count: 1, size: 3 }]) && warnings[0].is_doubt());
+    assert!(matches!(warnings[..], [Warning::Minority { count: 1, size: 3 }]) && warnings[0].makes_data_uncertain());
 
     assert!(rescue.wal(2, "1@1 no-op").read().unwrap().warnings.is_empty());
 }
@@ -259,7 +259,7 @@ fn changed_snapshot_is_skipped() {
     // This snapshot ends at another entry.
     let export = rescue.compacted(2, "1@1 append \"PAY 500\"\n2@1 append \"later\"", "").read().unwrap();
     assert!(text_of(&export).ends_with("\nstring 1@1 \"PAY 500\"\nstring 2@1 \"later\"\nend\n"));
-    assert!(!export.warnings.iter().any(Warning::is_doubt));
+    assert!(!export.warnings.iter().any(Warning::makes_data_uncertain));
 }
 
 #[test]
@@ -471,7 +471,7 @@ fn every_cut_is_refused() {
 
     assert_eq!(Import::parse(&b""[..]), Err(ParseError::Empty));
     for len in header_len..text.trim_end().len() {
-        assert_eq!(Import::parse(&text.as_bytes()[..len]), Err(ParseError::Cut), "{len} bytes");
+        assert_eq!(Import::parse(&text.as_bytes()[..len]), Err(ParseError::Truncated), "{len} bytes");
     }
 }
 

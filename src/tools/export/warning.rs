@@ -47,7 +47,7 @@ pub enum Warning {
 
 impl Warning {
     /// Returns whether the export may lack a committed write, or may have one that was never committed.
-    pub fn is_doubt(&self) -> bool {
+    pub fn makes_data_uncertain(&self) -> bool {
         // If damage has destroyed something that no other copy has, there is also another warning.
         !matches!(self, Warning::Damaged(_))
     }

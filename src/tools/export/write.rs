@@ -32,9 +32,9 @@ pub(super) struct ExportedString {
 
 #[derive(Default)]
 pub(super) struct ExportedKey {
-    /// `None` if the key is only in `unused`.
+    /// `None` if the key is only in `alternatives`.
     pub(super) list: Option<ExportedList>,
-    pub(super) unused: Vec<UnusedWrite>,
+    pub(super) alternatives: Vec<AlternativeWrite>,
     /// If set, `list` is a comment.
     is_beyond_limits: bool,
 }
@@ -45,7 +45,7 @@ pub(super) struct ExportedList {
 }
 
 /// Other values for a key, which are written as a comment. Only the user can tell whether they are wanted.
-pub(super) struct UnusedWrite {
+pub(super) struct AlternativeWrite {
     pub(super) dir: Arc<Path>,
     pub(super) kind: WriteKind,
     pub(super) values: Vec<Arc<str>>,
@@ -54,8 +54,8 @@ pub(super) struct UnusedWrite {
 impl ExportedKey {
     fn is_ascii(&self) -> bool {
         let list_values = self.list.iter().flat_map(|list| &list.values);
-        let unused_values = self.unused.iter().flat_map(|write| &write.values);
-        list_values.chain(unused_values).all(|value| value.is_ascii())
+        let alternative_values = self.alternatives.iter().flat_map(|write| &write.values);
+        list_values.chain(alternative_values).all(|value| value.is_ascii())
     }
 }
 
@@ -98,7 +98,7 @@ impl Export {
         }
 
         for (key, exported) in &self.keys {
-            if !exported.unused.is_empty() {
+            if !exported.alternatives.is_empty() {
                 self.warnings.push(Warning::OtherValues { key: key.clone() });
             }
         }
@@ -158,7 +158,7 @@ impl LineWriter<'_> {
             self.values(prefix, &list.values)?;
         }
 
-        for (number, write) in exported.unused.iter().enumerate() {
+        for (number, write) in exported.alternatives.iter().enumerate() {
             let dir = write.dir.display();
             match write.kind {
                 WriteKind::Put => self.comment(&format!("{dir} has another list:"))?,
