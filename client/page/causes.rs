@@ -67,12 +67,12 @@ fn key_for_cause(event: &Event, cause_ref: CauseRef) -> Json {
 fn gets_arrow(event: &Event, cause: Cause) -> bool {
     match cause {
         // A sent heartbeat. The receiver's log line does not identify which heartbeat arrived.
-        Cause::Beat(_) => false,
+        Cause::SendsHeartbeat(_) => false,
         // A won election. Every later line of the leader would get an arrow.
         Cause::Leads(..) => false,
         // The replication of an entry. It causes a commit only if the entry is from the current term: counting replicas
         // does not commit an entry from an older term (Figure 8 of the Raft paper).
-        Cause::Copied(_, entry_term) if matches!(event.kind, EventKind::Commit { .. }) => entry_term == event.term,
+        Cause::CountsCopy(_, entry_term) if matches!(event.kind, EventKind::Commit { .. }) => entry_term == event.term,
         _ => true,
     }
 }
@@ -87,7 +87,7 @@ fn extra_needed_keys(event: &Event) -> Vec<Json> {
         EventKind::VoteDenied { pre_vote: true, to: candidate, .. } => {
             // The line lacks the term that the candidate asked about, so assume the usual case.
             let requested_term = event.term.saturating_add(1);
-            vec![key_without_range(Cause::Asks(*candidate, requested_term))]
+            vec![key_without_range(Cause::RequestsPreVotes(*candidate, requested_term))]
         }
         EventKind::Append { span, source: Source::Client } => vec![append_request_key(&entry_texts(span))],
         EventKind::Start { .. } => vec![cause_key(format!("start of {node}"), at, at)],

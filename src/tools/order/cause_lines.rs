@@ -79,7 +79,7 @@ impl CauseLines {
 
         // All these lines are later than the effect. The first may still be the cause, if its node's clock is ahead.
         // But heartbeats and denied votes repeat, so a later one is probably not the cause.
-        let repeats = matches!(cause, Cause::Beat(_) | Cause::Denied { .. });
+        let repeats = matches!(cause, Cause::SendsHeartbeat(_) | Cause::Denied { .. });
         if repeats { None } else { lines.first().copied() }
     }
 }
