@@ -27,12 +27,12 @@ use crate::json::{Json, Members, members};
 /// same causes to sort the lines.
 pub fn cause_members(event: &Event) -> Members {
     let mut shows = Vec::new();
-    if let Some(cause_ref) = order::shows(event) {
+    if let Some(cause_ref) = order::reported_cause(event) {
         shows.push(key_for_cause(event, cause_ref));
     }
 
     let mut needs = Vec::new();
-    for cause_ref in order::needs(event) {
+    for cause_ref in order::required_causes(event) {
         if gets_arrow(event, cause_ref.cause) {
             needs.push(key_for_cause(event, cause_ref));
         }

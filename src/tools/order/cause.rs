@@ -59,7 +59,7 @@ impl CauseRef {
 }
 
 /// Returns the cause that this event reports, or `None` if no other event can depend on it.
-pub fn shows(event: &Event) -> Option<CauseRef> {
+pub fn reported_cause(event: &Event) -> Option<CauseRef> {
     let Event { node, term, role, .. } = *event;
     let next_term = term.saturating_add(1);
 
@@ -99,8 +99,8 @@ pub fn shows(event: &Event) -> Option<CauseRef> {
     Some(CauseRef { cause, entries })
 }
 
-/// Returns the causes that must precede this event. Each is reported by another event (see [`shows`]).
-pub fn needs(event: &Event) -> Vec<CauseRef> {
+/// Returns the causes that must precede this event. Each is reported by another event (see [`reported_cause`]).
+pub fn required_causes(event: &Event) -> Vec<CauseRef> {
     let Event { node, term, role, .. } = *event;
     let only = |cause| vec![CauseRef::without_entries(cause)];
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::cause::{Cause, CauseRef, shows};
+use super::cause::{Cause, CauseRef, reported_cause};
 use super::stream::{LineId, Millis, Stream};
 use crate::types::Index;
 
@@ -31,7 +31,7 @@ impl CauseLines {
         let mut cause_lines = CauseLines::default();
         for (stream_index, stream) in streams.iter().enumerate() {
             for (position, event) in stream.lines.iter().enumerate() {
-                if let Some(reported) = shows(event) {
+                if let Some(reported) = reported_cause(event) {
                     cause_lines.add(reported, LineId { stream: stream_index, position });
                 }
             }

@@ -39,7 +39,7 @@ fn add_days_until(at: Duration, earliest_allowed: Duration) -> Duration {
 }
 
 /// Returns the first and the last of these times, or two zeros if there are none.
-pub fn span(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, Duration) {
+pub fn first_and_last(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, Duration) {
     let first = times.next().unwrap_or_default();
     let last = times.next_back().unwrap_or(first);
     (first, last)

@@ -16,7 +16,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::cause::needs;
+use super::cause::required_causes;
 use super::cause_lines::CauseLines;
 use super::stream::{LineId, Millis, Stream, build_streams};
 use crate::event::Event;
@@ -85,7 +85,7 @@ impl<'a> Merger<'a> {
     fn find_unmerged_cause(&self, effect: LineId) -> Option<LineId> {
         let event = self.streams[effect.stream].lines[effect.position];
 
-        for needed in needs(event) {
+        for needed in required_causes(event) {
             let found = match needed.entries {
                 Some(entries) => self.cause_lines.find_by_entry(needed.cause, *entries.end()),
                 None => self.cause_lines.find_by_time(needed.cause, self.time(effect), &self.streams),

@@ -17,7 +17,7 @@ use crate::types::NodeId;
 use merge::merge_causally;
 
 // Which lines depend on which. The web page draws its arrows from these.
-pub use cause::{Cause, CauseRef, needs, shows};
+pub use cause::{Cause, CauseRef, reported_cause, required_causes};
 
 // On which day a line was printed, given that it shows only the time of day.
 pub use days::{DAY, time_after};

@@ -17,7 +17,7 @@ use super::ordering::LogLine;
 use super::parsed::{Hole, ParsedLine};
 use crate::event::mark::RunId;
 use crate::event::{EntryText, Event, EventKind, Reason, Span, StartSettings};
-use crate::tools::order::{Cause, shows};
+use crate::tools::order::{Cause, reported_cause};
 use crate::types::{DiskId, EntryId, NodeId, Term};
 
 /// The limit on the whole process.
@@ -97,7 +97,7 @@ impl ReadingMemory {
     fn add_event(&mut self, event: &Event) {
         self.event_bytes += event_bytes(event);
 
-        let Some(reported) = shows(event) else { return };
+        let Some(reported) = reported_cause(event) else { return };
         if self.recent_causes.insert(reported.cause) {
             self.other_bytes += SORTING_BYTES_PER_CAUSE;
         }

@@ -148,7 +148,7 @@ fn indexes_by_disk(processes: &[Process]) -> BTreeMap<DiskId, Vec<usize>> {
 /// that ended at 22:00, a restart at 23:00 comes before one at 07:00, although its time of day is later.
 fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
     let have_same_terms = |a: &usize, b: &usize| processes[*a].output.terms() == processes[*b].output.terms();
-    let time_span = |index: usize| days::span(processes[index].output.lines.iter().map(|line| line.event.at));
+    let time_span = |index: usize| days::first_and_last(processes[index].output.lines.iter().map(|line| line.event.at));
 
     let mut previous_end = Duration::ZERO;
     for group in sorted_by_term.chunk_by_mut(have_same_terms) {
@@ -165,7 +165,7 @@ fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
 /// Aligns the dates of the nodes. If the lines of some begin before midnight and those of others after it, moves the
 /// latter to the next day.
 pub fn resolve_midnight(lines_by_node: &mut [&mut [LogLine]]) {
-    let time_spans = lines_by_node.iter().map(|lines| days::span(lines.iter().map(|line| line.event.at)));
+    let time_spans = lines_by_node.iter().map(|lines| days::first_and_last(lines.iter().map(|line| line.event.at)));
     let start_days = days::start_days(time_spans);
 
     for (lines, start_day) in lines_by_node.iter_mut().zip(start_days) {
