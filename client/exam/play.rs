@@ -18,7 +18,7 @@ use crate::server;
 use crate::stories::{self, link};
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print, print_raw, print_report};
+use crate::terminal::output::{Failure, print, print_ignoring_closed_output, print_raw};
 
 /// The name of the built-in story that the web UI opens if the user gives none.
 const DEFAULT_STORY: &str = "start";
@@ -129,14 +129,14 @@ fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure>
     player.run_story(story);
 
     for (_step, line) in &player.results.trace {
-        print_report(&format!("{}\n", line.text()))?;
+        print_ignoring_closed_output(&format!("{}\n", line.text()))?;
     }
     for message in player.in_flight_lines() {
-        print_report(&format!("under way  {message}\n"))?;
+        print_ignoring_closed_output(&format!("under way  {message}\n"))?;
     }
     for reported in player.results.violations() {
         let Violation { message, rule, .. } = &reported.violation;
-        print_report(&format!("✗ {message}\n  {rule}\n"))?;
+        print_ignoring_closed_output(&format!("✗ {message}\n  {rule}\n"))?;
     }
 
     let mut errors: Vec<String> = player.results.failed_claims.iter().map(|claim| claim.message.clone()).collect();

@@ -56,7 +56,7 @@ fn describe_prospect(accepted_count: usize, pending_count: usize) -> String {
 
 /// Returns the error for a change that the cluster has refused, because a key or the whole store would grow too large.
 pub fn size_limit_reached(refused_change: &Change, reason: &str) -> Failure {
-    Failure::Refused(format!("not done: {}: {reason}", preview(refused_change)))
+    Failure::WriteRejected(format!("not done: {}: {reason}", preview(refused_change)))
 }
 
 /// Returns the error for a change that has failed because the cluster has lost an earlier, committed change.

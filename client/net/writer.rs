@@ -94,7 +94,7 @@ impl Writer {
     }
 
     /// Sends the queued changes, and waits until at least one is committed. Appends the committed changes to
-    /// `committed`. Some may have been appended even if the result is an error. After [`Failure::Refused`], the refused
+    /// `committed`. Some may have been appended even if the result is an error. After [`Failure::WriteRejected`], the refused
     /// change is no longer pending, and the next call waits for the others.
     pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         // Restart the timeout, because the caller may have been blocked on its own I/O since the last call.

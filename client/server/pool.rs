@@ -82,7 +82,7 @@ impl WriterPool {
                 self.put(writer);
                 Ok(entry_id)
             }
-            Err(failure @ Failure::Refused(_)) => {
+            Err(failure @ Failure::WriteRejected(_)) => {
                 // The cluster has answered, so nothing is pending.
                 self.put(writer);
                 Err(WriteError { failure, may_be_committed: false })

@@ -40,7 +40,7 @@ pub fn retry_later_response(reason: &str) -> Response {
 /// Returns 507 (Insufficient Storage) if the cluster has rejected the write, and 503 (Service Unavailable) if the
 /// cluster has not confirmed it.
 pub fn failed_write_response(error: &WriteError) -> Response {
-    if let Failure::Refused(reason) = &error.failure {
+    if let Failure::WriteRejected(reason) = &error.failure {
         return error_response(507, reason);
     }
 

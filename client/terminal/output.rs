@@ -27,11 +27,11 @@ pub enum Failure {
     /// to the cluster, it also says whether the write may still be committed.
     Failed(String),
     /// The cluster has rejected a write, and will never apply it (exit code 1).
-    Refused(String),
+    WriteRejected(String),
     /// The command has already printed its error. Contains the exit code.
     AlreadyReported(u8),
     /// Standard output is a broken pipe, as in `client log | head -1`. This counts as success (exit code 0), so a
-    /// command whose exit code says whether a check passed must print with [`print_report`].
+    /// command whose exit code says whether a check passed must print with [`print_ignoring_closed_output`].
     OutputClosed,
 }
 
@@ -39,7 +39,7 @@ impl Failure {
     /// Returns the error text, for use in another message. A variant without a text yields a fixed one.
     pub fn message(&self) -> &str {
         match self {
-            Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => message,
+            Failure::Usage(message) | Failure::Failed(message) | Failure::WriteRejected(message) => message,
             Failure::OutputClosed | Failure::AlreadyReported(_) => "standard output is closed",
         }
     }
@@ -57,7 +57,7 @@ impl Failure {
     /// Returns the line to print on standard error before exiting, or an empty string if there is none.
     pub fn error_line(&self) -> String {
         match self {
-            Failure::Usage(message) | Failure::Failed(message) | Failure::Refused(message) => {
+            Failure::Usage(message) | Failure::Failed(message) | Failure::WriteRejected(message) => {
                 format!("client: {message}\n")
             }
             Failure::OutputClosed | Failure::AlreadyReported(_) => String::new(),
@@ -72,7 +72,7 @@ pub fn report_result(result: Result<(), Failure>) -> ExitCode {
 
     let code = match failure {
         Failure::OutputClosed => EXIT_SUCCESS,
-        Failure::Failed(_) | Failure::Refused(_) => EXIT_FAILURE,
+        Failure::Failed(_) | Failure::WriteRejected(_) => EXIT_FAILURE,
         Failure::Usage(_) => EXIT_USAGE,
         Failure::AlreadyReported(code) => code,
     };
@@ -136,7 +136,7 @@ pub fn print_line(line: impl Display) -> Result<(), Failure> {
 
 /// Like [`print()`], but discards the text if standard output is closed. The command then runs to its end, so its exit
 /// code does not depend on how much of the report was read.
-pub fn print_report(text: &str) -> Result<(), Failure> {
+pub fn print_ignoring_closed_output(text: &str) -> Result<(), Failure> {
     ignore_closed_output(print(text))
 }
 

@@ -83,7 +83,7 @@ fn write_until_done(
 
         // Some changes may have been committed even if the wait has failed, so print them first.
         printer.print_committed(committed);
-        if let Err(Failure::Refused(error)) = &wait_result {
+        if let Err(Failure::WriteRejected(error)) = &wait_result {
             printer.progress.clear();
             refusals.report(writer, if is_checking_old_lines { REFUSED_BEFORE_RESUME } else { error });
         } else {

@@ -57,6 +57,6 @@ impl Refusals {
                 "\nnote: no line after line {last_number} was sent. Append the missing lines without --resume"
             );
         }
-        Err(Failure::Refused(message))
+        Err(Failure::WriteRejected(message))
     }
 }

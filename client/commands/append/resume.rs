@@ -114,7 +114,7 @@ impl ResumeChecker {
         }
 
         self.checked_line_count += answered.len() as u64;
-        if matches!(wait_result, Err(Failure::Refused(_))) {
+        if matches!(wait_result, Err(Failure::WriteRejected(_))) {
             self.checked_line_count += 1;
         }
         committed.extend(answered);

@@ -24,7 +24,7 @@ use raft_lab::stdio;
 use crate::stories::scenario::narrator::MAX_INPUT_BYTES;
 use crate::stories::scenario::runnable_story::RunnableStory;
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, print, print_report};
+use crate::terminal::output::{Failure, print, print_ignoring_closed_output};
 
 pub const COMMAND: Command = Command {
     usage: "scenario [OPTIONS] [STORY…]",
@@ -129,7 +129,7 @@ fn run_all(config: &ScenarioConfig, scenarios: &[RunnableStory]) -> Result<(), F
     for (index, scenario) in scenarios.iter().enumerate() {
         let is_first = index == 0;
         if !is_first && !config.quiet {
-            print_report(&format!("\n{}\n\n", "─".repeat(80)))?;
+            print_ignoring_closed_output(&format!("\n{}\n\n", "─".repeat(80)))?;
         }
 
         let started_at = Instant::now();
@@ -144,7 +144,7 @@ fn run_all(config: &ScenarioConfig, scenarios: &[RunnableStory]) -> Result<(), F
 
     let total_count = scenarios.len();
     if total_count > 1 {
-        print_report(&format!("\n{summary}{passed_count} of {total_count} scenarios passed\n"))?;
+        print_ignoring_closed_output(&format!("\n{summary}{passed_count} of {total_count} scenarios passed\n"))?;
     }
     if passed_count < total_count {
         // Exit with code 1. `run_scenario` has already printed each failure.

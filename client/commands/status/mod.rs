@@ -19,7 +19,7 @@ use crate::net::advice::{UnreachableNodes, heal_hint, join_sentences, majority_h
 use crate::net::connection::is_other_service;
 use crate::net::status::{PolledNode, SizeMismatch, node_failures, poll_all, statuses_of};
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, ignore_closed_output, print_raw, print_report};
+use crate::terminal::output::{Failure, ignore_closed_output, print_ignoring_closed_output, print_raw};
 use diagnosis::{AbsentNodes, find_commit_problem};
 use setup_mistakes::describe_cluster_mismatch;
 
@@ -101,10 +101,10 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 fn print_text_report(options: &Options, nodes: &[PolledNode]) -> Result<(), Failure> {
     let table = table::format_table(nodes);
     let notes = notes::collect_notes(options, nodes);
-    print_report(&format!("{table}{notes}"))?;
+    print_ignoring_closed_output(&format!("{table}{notes}"))?;
 
     if let Some(problem) = find_cluster_problem(options, nodes) {
-        print_report(&format!("{problem}\n"))?;
+        print_ignoring_closed_output(&format!("{problem}\n"))?;
     }
     Ok(())
 }

@@ -53,7 +53,9 @@ use crate::exam::student::processes::Python;
 use crate::page::browser;
 use crate::terminal::file::{OutputFileKind, OutputWriter, read_head};
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, as_usage_error, combine_exit_codes, print_report, print_stderr};
+use crate::terminal::output::{
+    Failure, as_usage_error, combine_exit_codes, print_ignoring_closed_output, print_stderr,
+};
 
 /// The version of the checks. Increment it with every change that can alter a student's results.
 const EXAM_VERSION: u32 = 13;
@@ -199,7 +201,7 @@ impl ExamOutput {
             print_stderr(text);
             return Ok(());
         }
-        print_report(text).map_err(as_usage_error)
+        print_ignoring_closed_output(text).map_err(as_usage_error)
     }
 
     fn add_csv_row(&mut self, row: &str) -> Result<(), Failure> {

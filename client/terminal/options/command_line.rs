@@ -13,8 +13,8 @@ use raft_lab::settings::flags::{self, Flag};
 
 use super::arguments::Arguments;
 use super::command::{Command, accepted_flags};
-use super::slips::reject_continued_list;
 use super::suggestions::{unknown_command_message, unknown_flag_message};
+use super::typos::reject_continued_list;
 use crate::terminal::output::Failure;
 
 /// The command line, split into its parts.

@@ -18,8 +18,8 @@ use super::arguments::Arguments;
 use super::command::{Action, Command, Handler, accepted_flags};
 use super::command_line::CommandLine;
 use super::global::{Audience, DEFAULT_TIMEOUT, Options};
-use super::slips::reject_wrong_dashes;
 use super::suggestions::unknown_flag_message;
+use super::typos::reject_wrong_dashes;
 use crate::terminal::output::Failure;
 
 /// The result of parsing the command line: either print a help page or run a command.

@@ -8,7 +8,7 @@
 //!
 //! - `invocation.rs` is the entry point. It decides whether to print a help page or to run a command.
 //! - `command_line.rs` sorts the words of the command line into the command, flags and positional arguments.
-//! - `slips.rs` rejects typing mistakes that would pass for positional arguments, such as `-key`.
+//! - `typos.rs` rejects typing mistakes that would pass for positional arguments, such as `-key`.
 //! - `suggestions.rs` writes the error messages for an unknown command or flag.
 //! - `command.rs` has [`Command`], the definition of a command.
 //! - `global.rs` and `arguments.rs` have [`Options`] and [`Arguments`], which a command receives when it runs.
@@ -20,12 +20,12 @@ mod command;
 mod command_line;
 mod global;
 mod invocation;
-mod slips;
 mod suggestions;
+mod typos;
 
 pub use arguments::{Arguments, is_python_file, parse_integer};
 pub use command::{Action, Command};
 pub use global::{Audience, DEFAULT_TIMEOUT, Options};
 pub use invocation::{HelpPage, Invocation, parse_invocation};
-pub use slips::{looks_like_option, reject_option_like_words};
 pub use suggestions::format_suggestion;
+pub use typos::{looks_like_option, reject_option_like_words};
