@@ -21,8 +21,8 @@ use raft_lab::wire::client::NodeStatus;
 
 use crate::commands::append::report_early_end;
 use crate::commands::log;
+use crate::net::cluster_connection::ClusterConnection;
 use crate::net::connection::Connection;
-use crate::net::leader::ClusterConnection;
 use crate::net::writer::Writer;
 use crate::terminal::container;
 use crate::terminal::options::{Action, Arguments, Command, Options};

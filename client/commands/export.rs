@@ -12,7 +12,7 @@ use raft_lab::types::{Index, LOG_KEY};
 use raft_lab::wire::client::{Answer, Request};
 
 use crate::commands::{get, log};
-use crate::net::pages::{PageReader, ResponsePage, UNLIMITED_BYTES};
+use crate::net::pagination::{PageReader, ResponsePage, UNLIMITED_BYTES};
 use crate::terminal::container::explain_file_error_with_hint;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, pluralize, print_stderr};

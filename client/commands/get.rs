@@ -10,7 +10,7 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::Answer;
 
 use crate::commands::log;
-use crate::net::pages::{CHANGING_LIST_HELP, PageReader, ResponsePage, UNLIMITED_BYTES, local_read_help};
+use crate::net::pagination::{CHANGING_LIST_HELP, PageReader, ResponsePage, UNLIMITED_BYTES, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_stderr};
 

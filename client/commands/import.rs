@@ -17,7 +17,7 @@ use raft_lab::wire::client::{Answer, Request};
 use crate::commands::demo::SAMPLE_STRINGS;
 use crate::commands::export::format_counts;
 use crate::commands::get;
-use crate::net::pages::{PageReader, UNLIMITED_BYTES};
+use crate::net::pagination::{PageReader, UNLIMITED_BYTES};
 use crate::net::writer::Writer;
 use crate::terminal::container::explain_file_error_with_hint;
 use crate::terminal::options::{Action, Arguments, Command, Options};

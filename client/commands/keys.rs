@@ -1,6 +1,6 @@
 //! `client keys`: lists all keys and the length of each key's list.
 
-use crate::net::pages::{PageReader, UNLIMITED_BYTES, local_read_help};
+use crate::net::pagination::{PageReader, UNLIMITED_BYTES, local_read_help};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_stderr};
 

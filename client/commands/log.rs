@@ -13,8 +13,8 @@ use raft_lab::session::log_reader::{LogReader, ReadOutcome};
 use raft_lab::types::{EntryId, Index, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
-use crate::net::pages::{PageReader, ResponsePage, local_read_help};
-use crate::net::status::time_cut_off;
+use crate::net::pagination::{PageReader, ResponsePage, local_read_help};
+use crate::net::status::time_without_quorum;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_stderr};
 
@@ -174,7 +174,8 @@ fn next_stale_check_time(read_started_at: Instant) -> Instant {
 /// Asks the node for its status. Returns a warning if the node lags, or has no contact with a majority.
 fn check_for_stale_copy(page_reader: &mut PageReader, next_page: &NextPage) -> Result<Option<String>, Failure> {
     let status = page_reader.request_status()?;
-    let has_working_leader = if status.leads() { time_cut_off(&status).is_none() } else { status.leader.is_some() };
+    let has_working_leader =
+        if status.leads() { time_without_quorum(&status).is_none() } else { status.leader.is_some() };
 
     let problem = if let NextPage::NodeIsBehind { last_printed } = next_page {
         format!("does not have entry {last_printed}, the last one printed; it lags, or the log was replaced")

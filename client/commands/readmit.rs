@@ -17,8 +17,8 @@ use raft_lab::session::idempotent::IdempotentRequest;
 use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
+use crate::net::cluster_connection::ClusterConnection;
 use crate::net::faults::parse_node;
-use crate::net::leader::ClusterConnection;
 use crate::net::status::is_connected_to;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_line, print_stderr};

@@ -14,14 +14,14 @@ use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
 
-use crate::net::connection::{is_local_error, is_other_service};
+use crate::net::connection::{is_other_service, is_resource_error};
 use crate::net::status::{SizeMismatch, untrusted_nodes};
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::runner::Runner;
 
 const MAJORITY_HELP: &str = "help: a majority of the nodes must be running and connected";
 const NO_NODE_HELP: &str = "help: no node is reachable";
-pub const LOCAL_ERROR_HELP: &str = "help: try again, or raise the limits of this program (see `ulimit -a`)";
+pub const RESOURCE_ERROR_HELP: &str = "help: try again, or raise the limits of this program (see `ulimit -a`)";
 const WRONG_PORT_HELP: &str =
     "help: check the addresses in --cluster or CLUSTER: they must be the nodes' own ports, not HTTP ports";
 
@@ -225,8 +225,8 @@ pub fn specific_help(error: &NoAnswer) -> Option<&'static str> {
         Some(help)
     } else if is_other_service(error) {
         Some(WRONG_PORT_HELP)
-    } else if is_local_error(error) {
-        Some(LOCAL_ERROR_HELP)
+    } else if is_resource_error(error) {
+        Some(RESOURCE_ERROR_HELP)
     } else {
         None
     }

@@ -23,8 +23,8 @@ use crate::os::thread::start_thread;
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
-/// The start of the message of a [`local_error`]. The web server recognizes it in a `Failure`, which has only a text.
-const LOCAL_ERROR: &str = "this program has run out of resources";
+/// The start of the message of a [`resource_error`]. The web server recognizes it in a `Failure`, which has only a text.
+const RESOURCE_ERROR_PREFIX: &str = "this program has run out of resources";
 /// The error codes for too many open files: `WSAEMFILE`, or `ENFILE` and `EMFILE`. They have no `ErrorKind`.
 const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[10024] } else { &[23, 24] };
 /// The error code with which Windows reports that no local port is free.
@@ -97,7 +97,7 @@ impl Connection {
             Ok(Line::Eof) | Err(LineError::Truncated) => Err(NoAnswerKind::Closed.into()),
             Err(LineError::Io(error)) if is_timeout(&error) => Ok(None),
             Err(LineError::Io(error)) => Err(classify_error(&error)),
-            Err(invalid_line) => Err(other_service(&invalid_line.to_string())),
+            Err(invalid_line) => Err(other_service_error(&invalid_line.to_string())),
         }
     }
 
@@ -165,7 +165,7 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
         let _ = sender.send(look_up(&host_and_port));
     });
     if let Err(failure) = spawned {
-        return Err(local_error(failure.message()));
+        return Err(resource_error(failure.message()));
     }
 
     let Ok(lookup_result) = receiver.recv_timeout(timeout) else {
@@ -180,7 +180,7 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
 fn look_up(host_and_port: &str) -> Result<Vec<SocketAddr>, NoAnswer> {
     match host_and_port.to_socket_addrs() {
         Ok(socket_addresses) => Ok(socket_addresses.collect()),
-        Err(error) if is_out_of_resources(&error) => Err(local_error(&error.to_string())),
+        Err(error) if is_out_of_resources(&error) => Err(resource_error(&error.to_string())),
         Err(_) => Err(NoAnswerKind::NoSuchName.into()),
     }
 }
@@ -211,7 +211,7 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
 /// Selects the error to report after all attempts to connect have failed.
 fn most_informative_error(errors: &[NoAnswer]) -> NoAnswer {
     // The node may be at the address that could not be tried.
-    if let Some(local) = errors.iter().find(|error| is_local_error(error)) {
+    if let Some(local) = errors.iter().find(|error| is_resource_error(error)) {
         return local.clone();
     }
     // "Connection refused" says the most: the host is reachable, but the node is not running.
@@ -240,11 +240,11 @@ fn decode(line: &str) -> Result<Answer, NoAnswer> {
         Ok(answer) => Ok(answer),
         // A node's status line starts like `status node=node_1 role=leader`.
         Err(error) if line.contains("node=node_") => Err(format!("cannot parse the node's status: {error}").into()),
-        Err(_) => Err(other_service(&quote_excerpt(line))),
+        Err(_) => Err(other_service_error(&quote_excerpt(line))),
     }
 }
 
-fn other_service(reply: &str) -> NoAnswer {
+fn other_service_error(reply: &str) -> NoAnswer {
     let error = NoAnswer::from(NoAnswerKind::OtherService);
     NoAnswer { message: format!("{error}: {reply}"), ..error }
 }
@@ -255,12 +255,12 @@ pub fn is_other_service(error: &NoAnswer) -> bool {
 }
 
 /// Returns the error for a node that was not asked, because this program could not get a socket, a thread or memory.
-pub fn local_error(cause: &str) -> NoAnswer {
-    format!("{LOCAL_ERROR}: {cause}").into()
+pub fn resource_error(cause: &str) -> NoAnswer {
+    format!("{RESOURCE_ERROR_PREFIX}: {cause}").into()
 }
 
-pub fn is_local_error(message: &str) -> bool {
-    message.contains(LOCAL_ERROR)
+pub fn is_resource_error(message: &str) -> bool {
+    message.contains(RESOURCE_ERROR_PREFIX)
 }
 
 fn is_out_of_resources(error: &io::Error) -> bool {
@@ -276,7 +276,7 @@ fn classify_connect_error(error: &io::Error, address: &SocketAddr) -> NoAnswer {
         error.kind() == io::ErrorKind::AddrNotAvailable && address.is_ipv4()
     };
 
-    if lacks_local_port { local_error(&format!("no free local port: {error}")) } else { classify_error(error) }
+    if lacks_local_port { resource_error(&format!("no free local port: {error}")) } else { classify_error(error) }
 }
 
 fn classify_error(error: &io::Error) -> NoAnswer {
@@ -284,7 +284,7 @@ fn classify_error(error: &io::Error) -> NoAnswer {
         return NoAnswerKind::TimedOut.into();
     }
     if is_out_of_resources(error) {
-        return local_error(&error.to_string());
+        return resource_error(&error.to_string());
     }
 
     match error.kind() {
@@ -318,7 +318,7 @@ mod tests {
     #[test]
     fn lack_of_local_ports_is_a_local_error() {
         let is_local =
-            |error, address: &str| is_local_error(&classify_connect_error(&error, &address.parse().unwrap()));
+            |error, address: &str| is_resource_error(&classify_connect_error(&error, &address.parse().unwrap()));
         let not_available = || io::Error::from(io::ErrorKind::AddrNotAvailable);
         let no_port = if cfg!(windows) { io::Error::from_raw_os_error(WSAENOBUFS) } else { not_available() };
 

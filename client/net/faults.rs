@@ -10,7 +10,7 @@ use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{CutDirection, Fault};
 
-use crate::net::connection::{Connection, local_error};
+use crate::net::connection::{Connection, resource_error};
 use crate::net::status::{SizeMismatch, poll_node};
 use crate::os::thread::start_thread;
 use crate::terminal::options::{Arguments, Audience, Options, parse_integer};
@@ -134,7 +134,7 @@ pub fn send_faults(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -
     for (node, spawn_result) in threads {
         let result = match spawn_result {
             Ok(thread) => thread.join().unwrap_or_else(|_| Err(NoAnswer::from("bug: the request thread panicked"))),
-            Err(failure) => Err(local_error(failure.message())),
+            Err(failure) => Err(resource_error(failure.message())),
         };
         results.push((node, result));
     }

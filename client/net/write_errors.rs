@@ -35,17 +35,17 @@ pub fn unconfirmed(pending: &Changes, reason: &str, audience: Audience) -> Failu
     let accepted_count = if pending.may_be_committed() { pending.possibly_appended() } else { 0 };
     let verb = if pending_count == 1 { "was" } else { "were" };
     let verdict = if accepted_count == 0 { "not written" } else { "not confirmed" };
-    let prospect = describe_prospect(accepted_count, pending_count);
+    let commit_possibility = describe_commit_possibility(accepted_count, pending_count);
 
     Failure::Failed(match audience {
-        Audience::Terminal => format!("{changes} {verb} {verdict}: {reason}\nnote: {prospect}"),
+        Audience::Terminal => format!("{changes} {verb} {verdict}: {reason}\nnote: {commit_possibility}"),
         // Like the server's own errors, this one starts with the verdict, and adds no line.
-        Audience::Http => format!("{verdict}: {changes} ({prospect}): {reason}"),
+        Audience::Http => format!("{verdict}: {changes} ({commit_possibility}): {reason}"),
     })
 }
 
 /// States how many of the pending changes may still be committed.
-fn describe_prospect(accepted_count: usize, pending_count: usize) -> String {
+fn describe_commit_possibility(accepted_count: usize, pending_count: usize) -> String {
     match (accepted_count, pending_count) {
         (0, 1) => "no node accepted it, so it is not in the log".to_string(),
         (0, _) => "no node accepted them, so they are not in the log".to_string(),

@@ -21,8 +21,8 @@ use raft_lab::types::field::parse_client_id;
 use raft_lab::types::{ClientId, EntryId, Index, Session};
 use raft_lab::wire::client::{Answer, ErrorCode};
 
+use crate::net::cluster_connection::ClusterConnection;
 use crate::net::faults::selected_node;
-use crate::net::leader::ClusterConnection;
 use crate::net::write_errors;
 use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;

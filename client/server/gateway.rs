@@ -14,7 +14,7 @@ use super::read_limit::ReadLimit;
 use super::recent_write::RecentWrite;
 use super::restart::Restarter;
 use super::write_order::WriteOrder;
-use crate::net::pages::PageReader;
+use crate::net::pagination::PageReader;
 use crate::page::play::{BuiltInPlayer, Player};
 use crate::page::tape::Tape;
 use crate::terminal::options::Options;

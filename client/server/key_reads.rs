@@ -18,7 +18,7 @@ use raft_lab::wire::client::{Answer, Freshness, NodeStatus};
 use super::gateway::Gateway;
 use super::read_limit::MAX_RUNNING_READS;
 use super::response::{error_response, json_response, node_down_response, retry_later_response};
-use crate::net::pages::{CHANGING_LIST_HELP, PageReader, ResponsePage};
+use crate::net::pagination::{CHANGING_LIST_HELP, PageReader, ResponsePage};
 use crate::terminal::output::Failure;
 
 /// The query for a local read from the port's node.

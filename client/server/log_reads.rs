@@ -21,7 +21,7 @@ use raft_lab::wire::client::{Answer, Request};
 use super::gateway::Gateway;
 use super::response::{error_response, json_response, node_down_response, retry_later_response};
 use crate::json::{Json, members};
-use crate::net::pages::ResponsePage;
+use crate::net::pagination::ResponsePage;
 use crate::net::status::poll_node;
 use crate::terminal::options::Options;
 

@@ -7,8 +7,8 @@ use raft_lab::types::NodeId;
 
 use super::pool::WriteError;
 use crate::json::{Json, members};
-use crate::net::advice::LOCAL_ERROR_HELP;
-use crate::net::connection::is_local_error;
+use crate::net::advice::RESOURCE_ERROR_HELP;
+use crate::net::connection::is_resource_error;
 use crate::terminal::output::Failure;
 
 /// Returns a response with a single-line JSON body.
@@ -55,8 +55,8 @@ pub fn failed_write_response(error: &WriteError) -> Response {
 
 /// Returns the response for a request whose node is unreachable, or could not be asked.
 pub fn node_down_response(node: NodeId, reason: &str) -> Response {
-    let message = if is_local_error(reason) {
-        format!("the web server could not ask {node}: {reason}; {LOCAL_ERROR_HELP}")
+    let message = if is_resource_error(reason) {
+        format!("the web server could not ask {node}: {reason}; {RESOURCE_ERROR_HELP}")
     } else {
         format!("{node} does not answer: {reason}; help: start it if it is stopped, or use the port of another node")
     };

@@ -19,7 +19,7 @@ use raft_lab::text::{quote, quote_excerpt};
 use raft_lab::types::{EntryId, Index, LOG_KEY, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
-use crate::net::leader::ClusterConnection;
+use crate::net::cluster_connection::ClusterConnection;
 use crate::terminal::output::Failure;
 
 /// The result of comparing consecutive input lines with the stored data.

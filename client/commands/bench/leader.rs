@@ -12,7 +12,7 @@ use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::MAX_NUMBER;
 use raft_lab::wire::client::Request;
 
-use crate::net::leader::ClusterConnection;
+use crate::net::cluster_connection::ClusterConnection;
 use crate::net::status::{poll_all, statuses_of};
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;

@@ -22,7 +22,7 @@ use super::endpoints::{
 };
 use super::two_clusters::{self, NOT_ONE_CLUSTER};
 use crate::net::advice::{UnreachableNodes, majority_help, specific_help, status_help};
-use crate::net::connection::{Connection, is_local_error};
+use crate::net::connection::{Connection, is_resource_error};
 use crate::terminal::options::{Audience, Options};
 
 const NODE_NOT_FOUND: &str = "not found at any address of the cluster";
@@ -68,7 +68,7 @@ fn join_error(summary: &str, findings: &[String], help: &str, audience: Audience
 
 fn describe_outcome(route: &Route<Connection>) -> String {
     let mut endpoints = relevant_endpoints(route).into_iter();
-    if endpoints.any(|endpoint| is_local_error(&endpoint_problem(route, endpoint))) {
+    if endpoints.any(|endpoint| is_resource_error(&endpoint_problem(route, endpoint))) {
         return "the request was not completed".to_string();
     }
 
@@ -143,15 +143,15 @@ fn usual_help(route: &Route<Connection>, options: &Options) -> String {
 
     match route.target {
         Target::Leader => majority_help(options, &unreachable, &statuses),
-        Target::AnyNode => help_for_silent_cluster(route, options),
-        Target::Node(node) => help_for_silent_node(route, node, options),
+        Target::AnyNode => help_for_unresponsive_cluster(route, options),
+        Target::Node(node) => help_for_unresponsive_node(route, node, options),
         Target::NodeAsLeader(_) => help_for_selected_leader(options),
     }
 }
 
 /// Returns the help for a request that any node may serve. One node is enough, so the hint says only how to unpause or
 /// start node 1.
-fn help_for_silent_cluster(route: &Route<Connection>, options: &Options) -> String {
+fn help_for_unresponsive_cluster(route: &Route<Connection>, options: &Options) -> String {
     let first_node = NodeId(1);
     if let Some(how_to_unpause) = unpause_hint(route, first_node, options) {
         return format!("help: one node is enough. {how_to_unpause}");
@@ -161,7 +161,7 @@ fn help_for_silent_cluster(route: &Route<Connection>, options: &Options) -> Stri
     format!("help: one node is enough. If all are stopped, {how_to_start}")
 }
 
-fn help_for_silent_node(route: &Route<Connection>, node: NodeId, options: &Options) -> String {
+fn help_for_unresponsive_node(route: &Route<Connection>, node: NodeId, options: &Options) -> String {
     let how_to_start = options.runner().start_hint(&[node]);
     match unpause_hint(route, node, options) {
         Some(how_to_unpause) => format!("help: if it is stopped, {how_to_start}. {how_to_unpause}"),

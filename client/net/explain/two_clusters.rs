@@ -22,8 +22,8 @@ pub fn describe_endpoints(route: &Route<Connection>) -> Vec<String> {
     let mut findings = Vec::new();
     for endpoint in &route.endpoints().all {
         let problem = endpoint_problem(route, endpoint);
-        let is_silent = endpoint.status().is_none() && problem.kind != NoAnswerKind::OtherCluster;
-        let finding = match (endpoint.cluster, is_silent) {
+        let is_unresponsive = endpoint.status().is_none() && problem.kind != NoAnswerKind::OtherCluster;
+        let finding = match (endpoint.cluster, is_unresponsive) {
             (Some(id), false) => format!("has cluster ID {id}"),
             (Some(id), true) => format!("{problem}; had cluster ID {id}"),
             (None, false) => "has no cluster ID yet".to_string(),

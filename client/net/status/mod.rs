@@ -35,7 +35,7 @@ pub fn find_leader_status<'a>(statuses: impl IntoIterator<Item = &'a NodeStatus>
 }
 
 /// If a leader has not heard from a majority for more than its election timeout, returns for how long.
-pub fn time_cut_off(leader_status: &NodeStatus) -> Option<Duration> {
+pub fn time_without_quorum(leader_status: &NodeStatus) -> Option<Duration> {
     let election_timeout = leader_status.election_timeout.map_or(DEFAULT_ELECTION_TIMEOUT, |(min, _)| min);
     leader_status.heard.filter(|since_majority| *since_majority > election_timeout)
 }

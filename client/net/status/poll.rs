@@ -15,7 +15,7 @@ use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 
 use super::faults::query_active_faults;
-use crate::net::connection::{Connection, is_local_error, local_error};
+use crate::net::connection::{Connection, is_resource_error, resource_error};
 use crate::os::thread::start_thread;
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::{Failure, print_stderr};
@@ -104,7 +104,7 @@ pub fn poll_all(options: &Options) -> Result<Vec<PolledNode>, Failure> {
 /// Fails if this program could not ask a node. That node must not be taken to be down.
 pub(super) fn check_all_were_asked(polled_nodes: &[PolledNode]) -> Result<(), Failure> {
     let mut errors = polled_nodes.iter().filter_map(|polled| polled.status.as_ref().err());
-    match errors.find(|error| is_local_error(error)) {
+    match errors.find(|error| is_resource_error(error)) {
         Some(error) => Err(Failure::Failed(error.to_string())),
         None => Ok(()),
     }
@@ -231,7 +231,7 @@ fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: &S
         let _ = sender_for_thread.send(ThreadResult { listed_id, result });
     });
     if let Err(failure) = spawned {
-        let _ = sender.send(ThreadResult { listed_id, result: Err(local_error(failure.message())) });
+        let _ = sender.send(ThreadResult { listed_id, result: Err(resource_error(failure.message())) });
     }
 
     PolledNode {

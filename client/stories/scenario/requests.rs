@@ -21,7 +21,7 @@ use super::harness::{Harness, REQUEST_TIMEOUT, ScenarioResult};
 use super::received_lines::CLIENT_ID;
 use crate::log_output::feed::{FeedItem, WatchedLine};
 use crate::net::connection::Connection;
-use crate::net::pages::ResponsePage;
+use crate::net::pagination::ResponsePage;
 use crate::os::thread::start_thread;
 
 /// Sends a write to the node, and waits until the node appends the entry or replies. The wait is needed because the

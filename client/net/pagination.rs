@@ -18,9 +18,9 @@ use raft_lab::text::quote;
 use raft_lab::types::{LOG_KEY, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
+use crate::net::cluster_connection::ClusterConnection;
 use crate::net::connection::Connection;
 use crate::net::faults::selected_node;
-use crate::net::leader::ClusterConnection;
 use crate::net::local_copy;
 use crate::terminal::options::{Arguments, Audience, Options};
 use crate::terminal::output::{Failure, print, print_stderr};
