@@ -24,7 +24,7 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads batches of [`FeedItem`]s from a channel. An item is a log line of type `L`, or a notice that this client has
 /// connected to a node or has lost it.
-pub struct Batches<L> {
+pub struct BatchReceiver<L> {
     receiver: Receiver<FeedItem<L>>,
     /// Whether this client is connected to each node. Has no entry for a node until the first attempt has ended.
     is_connected: BTreeMap<NodeId, bool>,
@@ -38,12 +38,12 @@ struct PeerLink {
     peer: NodeId,
 }
 
-impl<L: AsRef<str>> Batches<L> {
-    pub fn new(receiver: Receiver<FeedItem<L>>) -> Batches<L> {
-        Batches { receiver, is_connected: BTreeMap::new(), backlog_timeout: BACKLOG_TIMEOUT }
+impl<L: AsRef<str>> BatchReceiver<L> {
+    pub fn new(receiver: Receiver<FeedItem<L>>) -> BatchReceiver<L> {
+        BatchReceiver { receiver, is_connected: BTreeMap::new(), backlog_timeout: BACKLOG_TIMEOUT }
     }
 
-    /// Like [`Batches::receive_first`], but does not wait for the first connection to any node.
+    /// Like [`BatchReceiver::receive_first`], but does not wait for the first connection to any node.
     pub fn receive(&mut self) -> Option<Vec<FeedItem<L>>> {
         self.receive_first(0)
     }
@@ -145,9 +145,9 @@ mod tests {
     }
 
     /// Returns the batches of a client that has lost node_2.
-    fn without_node_2() -> (Sender<FeedItem<String>>, Batches<String>) {
+    fn without_node_2() -> (Sender<FeedItem<String>>, BatchReceiver<String>) {
         let (sender, receiver) = channel();
-        let mut batches = Batches::new(receiver);
+        let mut batches = BatchReceiver::new(receiver);
         let item = FeedItem::Disconnected { node: NodeId(2), error: "refused".into(), lost_at: SystemTime::now() };
         sender.send(item).unwrap();
         assert_eq!(batches.receive().unwrap().len(), 1);

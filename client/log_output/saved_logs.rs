@@ -25,7 +25,8 @@ const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verif
 /// the image, which keeps the command's output out of `docker compose up`.
 const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
 /// Describes output for which [`Logs::has_lost_lines`] is true.
-pub const LOST_LINES: &str = "the run lacks lines, because it reached its size limit, or the disk was full or failing";
+pub const LOST_LINES_MESSAGE: &str =
+    "the run lacks lines, because it reached its size limit, or the disk was full or failing";
 /// The advice that `client verify` and `client columns` print for garbled lines: let `cmd` do the piping or redirection
 /// instead of PowerShell.
 pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII text in pipes and files. If you used it, \
@@ -107,7 +108,7 @@ fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Fail
 }
 
 /// Fails if checking `logs` would need too much memory. The command itself will need `extra_bytes`.
-pub fn ensure_room_to_check(logs: &Logs, extra_bytes: usize) -> Result<(), Failure> {
+pub fn ensure_memory_to_check(logs: &Logs, extra_bytes: usize) -> Result<(), Failure> {
     logs.ensure_room_to_check(extra_bytes).map_err(|error| Failure::Usage(error.to_string()))
 }
 

@@ -15,8 +15,8 @@ use raft_lab::types::NodeId;
 
 use super::note;
 use super::tape::Tape;
-use crate::log_output::batches::Batches;
-use crate::log_output::feed::{BacklogAs, FeedItem, watch_nodes};
+use crate::log_output::batches::BatchReceiver;
+use crate::log_output::feed::{BacklogMode, FeedItem, watch_nodes};
 use crate::os::thread::start_thread;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -34,16 +34,16 @@ enum ConnectionChange<'a> {
 pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
     // A node's *backlog* is the recent lines that it sends at the start of a connection. Treat them like new lines.
-    watch_nodes(options.cluster.members(), BacklogAs::Lines, &sender)?;
+    watch_nodes(options.cluster.members(), BacklogMode::Lines, &sender)?;
 
-    let batches = Batches::new(receiver);
+    let batches = BatchReceiver::new(receiver);
     let node_count = options.cluster.size();
     let tape = Arc::clone(tape);
     start_thread("gather", move || fill_tape(batches, node_count, &tape))?;
     Ok(())
 }
 
-fn fill_tape(mut batches: Batches<String>, node_count: u64, tape: &Tape) {
+fn fill_tape(mut batches: BatchReceiver<String>, node_count: u64, tape: &Tape) {
     // The tape sorts the lines of each batch by time, but never across batches. So the first batch waits for the
     // backlogs of all nodes.
     let first_batch = batches.receive_first(node_count).unwrap_or_default();

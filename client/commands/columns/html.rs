@@ -10,7 +10,7 @@ use raft_lab::verify::logs::{Logs, check_properties};
 use super::table::{Row, Table};
 use crate::commands::verify::verdict::{Outcome, judge_run};
 use crate::json::{Json, members};
-use crate::log_output::saved_logs::ensure_room_to_check;
+use crate::log_output::saved_logs::ensure_memory_to_check;
 use crate::page::{self, browser};
 use crate::terminal::file::{OutputFileKind, OutputWriter};
 use crate::terminal::output::{Failure, pluralize, print_line};
@@ -44,7 +44,7 @@ impl<'a> PageFile<'a> {
         if row_count > MAX_PAGE_ROWS {
             return Err(too_many_rows_error(table, row_count));
         }
-        ensure_room_to_check(table.logs, memory_for_page(table))?;
+        ensure_memory_to_check(table.logs, memory_for_page(table))?;
 
         let is_stdout = self.writer.is_stdout();
         self.writer.append(&build_page(table))?;

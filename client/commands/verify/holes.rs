@@ -5,7 +5,7 @@
 
 use raft_lab::verify::logs::{Hole, Logs};
 
-use crate::log_output::saved_logs::LOST_LINES;
+use crate::log_output::saved_logs::LOST_LINES_MESSAGE;
 
 /// The maximum number of holes that are listed individually.
 const MAX_LISTED_HOLES: usize = 5;
@@ -37,7 +37,7 @@ pub fn shorten_list(mut items: impl Iterator<Item = String>, max_len: usize) -> 
 
 /// Describes each hole that is worth reporting.
 pub fn describe_all(logs: &Logs) -> impl Iterator<Item = String> {
-    let lost_lines = logs.has_lost_lines().then(|| LOST_LINES.to_string());
+    let lost_lines = logs.has_lost_lines().then(|| LOST_LINES_MESSAGE.to_string());
     let holes = logs.holes.iter().filter_map(|hole| describe(logs, hole));
     lost_lines.into_iter().chain(holes)
 }

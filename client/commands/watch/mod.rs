@@ -23,8 +23,8 @@ use raft_lab::event::Event;
 use raft_lab::order;
 use raft_lab::settings::cluster::Cluster;
 
-use crate::log_output::batches::Batches;
-use crate::log_output::feed::{self, BacklogAs, FeedItem, WatchedLine};
+use crate::log_output::batches::BatchReceiver;
+use crate::log_output::feed::{self, BacklogMode, FeedItem, WatchedLine};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::Failure;
 use crate::terminal::{palette, width};
@@ -70,7 +70,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let show_connection_changes = !only_restarted;
 
     let receiver = start_watching(&options.cluster, only_restarted)?;
-    let mut batches = Batches::new(receiver);
+    let mut batches = BatchReceiver::new(receiver);
     let mut printer = Printer::new(choose_format(only_restarted), show_heartbeats, show_connection_changes);
 
     // A terminal first gets the lines since the last election, which may be older than this command. They are in the
@@ -94,7 +94,7 @@ fn start_watching(cluster: &Cluster, only_restarted: bool) -> Result<Receiver<Fe
     if only_restarted {
         restarts::watch(cluster, &sender)?;
     } else {
-        feed::watch_nodes(cluster.members(), BacklogAs::OneItem, &sender)?;
+        feed::watch_nodes(cluster.members(), BacklogMode::OneItem, &sender)?;
     }
     Ok(receiver)
 }

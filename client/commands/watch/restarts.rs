@@ -23,7 +23,7 @@ use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::NodeId;
 use raft_lab::wire::client::{Answer, Request};
 
-use crate::log_output::feed::{self, BacklogAs, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLine};
+use crate::log_output::feed::{self, BacklogMode, FeedItem, IDLE_TIMEOUT, RECONNECT_DELAY, WatchedLine};
 use crate::net::connection::Connection;
 use crate::os::thread::start_thread;
 use crate::terminal::output::{Failure, print_line};
@@ -59,7 +59,7 @@ fn stream_after_restart(expected_node: NodeId, address: &str, sender: &SyncSende
     // Ignore a write error here. The main thread reports the same error when it prints the next line.
     let _ = print_line(format_args!("{node} was restarted. Its log output continues here."));
 
-    feed::watch_node(node, address, BacklogAs::Lines, sender);
+    feed::watch_node(node, address, BacklogMode::Lines, sender);
 }
 
 /// Blocks until the node at `address` has been restarted, and returns its ID.

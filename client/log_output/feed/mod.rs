@@ -44,7 +44,7 @@ pub const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum FeedItem<L = WatchedLine> {
     /// A line that the node has logged.
     Line(NodeId, L),
-    /// The lines that a node logged before the watch began. Sent only with [`BacklogAs::OneItem`].
+    /// The lines that a node logged before the watch began. Sent only with [`BacklogMode::OneItem`].
     Backlog(Vec<String>),
     /// This many lines were lost at a reconnect, because they were no longer in the node's backlog.
     Missed { node: NodeId, count: u64 },
@@ -59,7 +59,7 @@ pub enum FeedItem<L = WatchedLine> {
 
 /// How a node's backlog is sent to the channel.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum BacklogAs {
+pub enum BacklogMode {
     /// One [`FeedItem::Line`] per line, like new output.
     Lines,
     /// One [`FeedItem::Backlog`] with the lines from before the watch began. This applies only to the first backlog,
@@ -73,7 +73,7 @@ pub enum BacklogAs {
 /// nothing to send, so it may outlive the receiver.
 pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
     nodes: impl Iterator<Item = (NodeId, &'a str)>,
-    backlog_as: BacklogAs,
+    backlog_as: BacklogMode,
     sender: &SyncSender<FeedItem<L>>,
 ) -> Result<(), Failure> {
     for (node, address) in nodes {
@@ -88,7 +88,7 @@ pub fn watch_nodes<'a, L: From<String> + Send + 'static>(
 pub fn watch_node<L: From<String>>(
     node: NodeId,
     address: &str,
-    backlog_as: BacklogAs,
+    backlog_as: BacklogMode,
     sender: &SyncSender<FeedItem<L>>,
 ) {
     Watcher::new(node, address, backlog_as, IDLE_TIMEOUT).watch(sender);
@@ -114,7 +114,7 @@ struct Watcher {
     unconfirmed_id: Option<NodeId>,
 
     /// How to send the next backlog. Only the first can be sent as one item.
-    backlog_as: BacklogAs,
+    backlog_as: BacklogMode,
     /// The most recent line from the node. After a reconnect, only the backlog lines that follow it are new.
     last_line: String,
     /// A reconnect does not reset this time.
@@ -146,7 +146,7 @@ impl From<NoAnswer> for StopReason {
 }
 
 impl Watcher {
-    fn new(node: NodeId, address: &str, backlog_as: BacklogAs, idle_timeout: Duration) -> Watcher {
+    fn new(node: NodeId, address: &str, backlog_as: BacklogMode, idle_timeout: Duration) -> Watcher {
         Watcher {
             node,
             unconfirmed_id: None,
@@ -227,7 +227,7 @@ impl Watcher {
             Ok(connection) => connection,
             Err(error) => {
                 // The node may not have started yet. Its whole backlog will then be new output.
-                self.backlog_as = BacklogAs::Lines;
+                self.backlog_as = BacklogMode::Lines;
                 // The next report of this id would not be the second in a row.
                 self.unconfirmed_id = None;
                 return Err(error.append_address(&self.address));
@@ -268,13 +268,13 @@ impl Watcher {
         mut backlog: Vec<String>,
         sender: &SyncSender<FeedItem<L>>,
     ) -> Result<(), StopReason> {
-        if self.backlog_as == BacklogAs::OneItem {
+        if self.backlog_as == BacklogMode::OneItem {
             // A paused node answers only when it resumes, and its backlog may then already end with new lines.
             let old_count = count_old_lines(&backlog, SystemTime::now(), self.started_at.elapsed());
             let old_lines: Vec<String> = backlog.drain(..old_count).collect();
 
             self.last_line = old_lines.last().cloned().unwrap_or_default();
-            self.backlog_as = BacklogAs::Lines;
+            self.backlog_as = BacklogMode::Lines;
             send_item(sender, FeedItem::Backlog(old_lines))?;
         } else if let Some(last_sent_index) = backlog.iter().rposition(|line| *line == self.last_line) {
             // After a reconnect, the backlog may repeat lines that were already sent.
@@ -357,7 +357,7 @@ mod tests {
         });
         let (sender, items) = sync_channel::<FeedItem>(10);
         let idle_timeout = Duration::from_millis(100);
-        thread::spawn(move || Watcher::new(NodeId(2), &address, BacklogAs::OneItem, idle_timeout).watch(&sender));
+        thread::spawn(move || Watcher::new(NodeId(2), &address, BacklogMode::OneItem, idle_timeout).watch(&sender));
         let next_item = || match items
             .recv_timeout(Duration::from_secs(30))
             .expect("the watcher must reconnect to a silent node")
@@ -395,7 +395,7 @@ mod tests {
             }
         });
         let (sender, items) = sync_channel::<FeedItem>(10);
-        thread::spawn(move || Watcher::new(NodeId(1), &address, BacklogAs::Lines, IDLE_TIMEOUT).watch(&sender));
+        thread::spawn(move || Watcher::new(NodeId(1), &address, BacklogMode::Lines, IDLE_TIMEOUT).watch(&sender));
         let mut lines = items.iter().filter_map(|item| match item {
             FeedItem::Line(_, line) => Some(line.text().to_string()),
             _ => None,
@@ -407,7 +407,7 @@ mod tests {
     fn watcher_sends_all_lines_of_node_that_starts_late() {
         let (sender, items) = sync_channel::<FeedItem>(10);
         // Nothing listens on port 1.
-        let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", BacklogAs::OneItem, IDLE_TIMEOUT);
+        let mut watcher = Watcher::new(NodeId(1), "127.0.0.1:1", BacklogMode::OneItem, IDLE_TIMEOUT);
         assert!(matches!(watcher.stream_lines(&sender), StopReason::Disconnected(_)));
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         watcher.address = listener.local_addr().unwrap().to_string();

@@ -13,7 +13,7 @@ use raft_lab::text::random::Random;
 use raft_lab::types::NodeId;
 
 use crate::local_node::{Process, node_arguments};
-use crate::log_output::feed::{BacklogAs, FeedItem, watch_nodes};
+use crate::log_output::feed::{BacklogMode, FeedItem, watch_nodes};
 use crate::net::advice::status_help;
 use crate::net::explain::NOT_ONE_CLUSTER;
 use crate::net::status::{PolledNode, SizeMismatch, loopback_cluster, poll_all, statuses_of};
@@ -93,7 +93,7 @@ impl ScenarioNodes {
         let reachable_members = cluster.members().filter(|(node, _)| reachable.contains(node));
         let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
         // A node first sends the lines from before the scenario (its backlog). As one item, they are easy to ignore.
-        watch_nodes(reachable_members, BacklogAs::OneItem, &sender)?;
+        watch_nodes(reachable_members, BacklogMode::OneItem, &sender)?;
 
         wait_for_connection_attempts(reachable, &receiver);
         Ok(ScenarioNodes { cluster, temporary: None, receiver, sender })
