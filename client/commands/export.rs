@@ -44,7 +44,7 @@ client/docs/backup.md and client/docs/data.md have the steps, also for Docker.
     action: Action::Dynamic(choose_action),
 };
 
-const EXIT_DOUBTFUL: u8 = 3;
+const EXIT_MAY_BE_INCOMPLETE: u8 = 3;
 const MOUNT_HINT: &str = "See \"A backup of directories\" in client/docs/backup.md";
 
 fn choose_action(arguments: &Arguments) -> Action {
@@ -81,7 +81,7 @@ fn report(export: &Export) -> Result<(), Failure> {
 
     let section = "\"The warnings of an export\" in client/docs/data.md";
     print_stderr(format_args!("exported {counts}, but check the warnings: see {section}\n"));
-    Err(Failure::AlreadyReported(EXIT_DOUBTFUL))
+    Err(Failure::AlreadyReported(EXIT_MAY_BE_INCOMPLETE))
 }
 
 /// Returns a text such as `5 strings and 1 key`.

@@ -51,7 +51,7 @@ client/docs/backup.md has the steps, also for Docker.
 const RESTORE_HELP: &str = "follow \"Restore\" in client/docs/backup.md";
 
 /// The length of each key's list, including [`LOG_KEY`] if there are strings.
-type Lengths = BTreeMap<Arc<str>, u64>;
+type ListLengths = BTreeMap<Arc<str>, u64>;
 
 fn choose_action(arguments: &Arguments) -> Action {
     if arguments.has("--check") { Action::Standalone(check) } else { Action::WithCluster(run) }
@@ -59,7 +59,7 @@ fn choose_action(arguments: &Arguments) -> Action {
 
 fn check(_options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let import = read_file(arguments)?;
-    print_line(format_args!("the file is valid, and has {}", counts(&import)))
+    print_line(format_args!("the file is valid, and has {}", describe_contents(&import)))
 }
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
@@ -84,9 +84,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
     let is_repeated = next.seq > 1;
     let summary = if is_repeated && written_count == 0 {
-        format!("the file's {} were imported before, so nothing was written", counts(&import))
+        format!("the file's {} were imported before, so nothing was written", describe_contents(&import))
     } else {
-        format!("imported {}", counts(&import))
+        format!("imported {}", describe_contents(&import))
     };
 
     // Other clients may have written during the import. Since an earlier attempt, they may also have replaced values.
@@ -100,7 +100,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     print_line(summary)
 }
 
-fn counts(import: &Import) -> String {
+fn describe_contents(import: &Import) -> String {
     format_counts(import.strings.len(), import.lists.len())
 }
 
@@ -163,8 +163,8 @@ fn write_from(writer: &mut Writer, import: &Import, next: Session) -> Result<usi
     Ok(total_count - skipped_count)
 }
 
-fn read_lengths(reader: &mut PageReader) -> Result<Lengths, Failure> {
-    let mut lengths = Lengths::new();
+fn read_lengths(reader: &mut PageReader) -> Result<ListLengths, Failure> {
+    let mut lengths = ListLengths::new();
     for item in reader.read_keys(UNLIMITED_BYTES)?.items {
         if let Answer::Key { key, values } = item {
             lengths.insert(key, values);
@@ -173,8 +173,9 @@ fn read_lengths(reader: &mut PageReader) -> Result<Lengths, Failure> {
     Ok(lengths)
 }
 
-fn lengths_in(import: &Import) -> Lengths {
-    let mut lengths: Lengths = import.lists.iter().map(|(key, values)| (key.clone(), values.len() as u64)).collect();
+fn lengths_in(import: &Import) -> ListLengths {
+    let mut lengths: ListLengths =
+        import.lists.iter().map(|(key, values)| (key.clone(), values.len() as u64)).collect();
     if !import.strings.is_empty() {
         lengths.insert(LOG_KEY.into(), import.strings.len() as u64);
     }
@@ -223,6 +224,6 @@ fn has_only_demo_strings(reader: &mut PageReader) -> Result<bool, Failure> {
     let lengths = read_lengths(reader)?;
     let first_page = reader.read_page(&Request::Log { from: 1, local: false })?;
 
-    let is_all_data = lengths == Lengths::from([(LOG_KEY.into(), first_page.items.len() as u64)]);
+    let is_all_data = lengths == ListLengths::from([(LOG_KEY.into(), first_page.items.len() as u64)]);
     Ok(is_all_data && first_page.strings().all(|text| SAMPLE_STRINGS.contains(&text.as_ref())))
 }

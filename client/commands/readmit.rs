@@ -85,7 +85,7 @@ enum LeaderLink {
 enum Decision {
     /// The leader has committed the readmission as this log entry.
     Readmitted(EntryId),
-    NoReasonToDistrust,
+    NothingToReadmit,
 }
 
 impl Readmission {
@@ -130,7 +130,7 @@ impl Readmission {
         match reply.end {
             Answer::Appended(entry_id) => Ok(Decision::Readmitted(entry_id)),
             // The only other final answer is the error `NotRefused`.
-            _ => Ok(Decision::NoReasonToDistrust),
+            _ => Ok(Decision::NothingToReadmit),
         }
     }
 

@@ -25,7 +25,7 @@ use crate::terminal::output::{Failure, ProgressLine, print_stderr};
 use input::{InputChange, LineFormat, build_append_change, spawn_input_reader};
 pub use pipeline::report_early_end;
 use pipeline::write_pipelined;
-use refusals::Refusals;
+use refusals::RefusalReporter;
 use resume::ResumeChecker;
 
 pub const COMMAND: Command = Command {
@@ -112,7 +112,7 @@ pub fn write_changes(writer: Writer, changes: Vec<Change>) -> Result<(), Failure
     drop(sender);
 
     let resume_checker = None;
-    write_pipelined(writer, &receiver, resume_checker, Refusals::default(), ProgressLine::hidden())
+    write_pipelined(writer, &receiver, resume_checker, RefusalReporter::default(), ProgressLine::hidden())
 }
 
 /// Handles `client append -`.
@@ -131,7 +131,7 @@ fn append_stdin_lines(mut writer: Writer, arguments: &Arguments) -> Result<(), F
     writer.on_session_opened = Some(print_resume_hint);
 
     let changes = spawn_input_reader(stdio::stdin, line_format(arguments), key)?;
-    let mut refusals = Refusals::default();
+    let mut refusals = RefusalReporter::default();
     let mut resume_checker = None;
     if let Some(token) = resume_token {
         resume_checker = Some(ResumeChecker::start(&mut writer, token, key, &changes, &mut refusals)?);

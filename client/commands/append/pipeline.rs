@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use raft_lab::session::changes::{CommittedChange, WINDOW};
 
 use super::input::ChangeReceiver;
-use super::refusals::{REFUSED_BEFORE_RESUME, Refusals};
+use super::refusals::{REFUSED_BEFORE_RESUME, RefusalReporter};
 use super::resume::ResumeChecker;
 use crate::net::writer::{Writer, format_committed};
 use crate::terminal::output::{Failure, ProgressLine, print, print_stderr};
@@ -33,7 +33,7 @@ pub fn write_pipelined(
     mut writer: Writer,
     changes: &ChangeReceiver,
     mut resume_checker: Option<ResumeChecker>,
-    refusals: Refusals,
+    refusals: RefusalReporter,
     progress: ProgressLine,
 ) -> Result<(), Failure> {
     let started_at = Instant::now();
@@ -60,7 +60,7 @@ fn write_until_done(
     writer: &mut Writer,
     changes: &ChangeReceiver,
     resume_checker: &mut Option<ResumeChecker>,
-    mut refusals: Refusals,
+    mut refusals: RefusalReporter,
     printer: &mut CommitPrinter,
 ) -> Result<(), Failure> {
     let mut input_error = None;
@@ -99,7 +99,7 @@ fn write_until_done(
 }
 
 /// Queues changes until [`WINDOW`] requests are pending. Blocks on the input only if no request is pending.
-fn queue_changes(writer: &mut Writer, changes: &ChangeReceiver, refusals: &mut Refusals) -> Result<(), Failure> {
+fn queue_changes(writer: &mut Writer, changes: &ChangeReceiver, refusals: &mut RefusalReporter) -> Result<(), Failure> {
     while writer.pending_count() < WINDOW {
         let may_block = writer.pending_count() == 0;
         let next_input = if may_block { changes.recv().ok() } else { changes.try_recv().ok() };

@@ -17,13 +17,13 @@ use crate::terminal::output::{Failure, print_stderr};
 pub const REFUSED_BEFORE_RESUME: &str = "--resume cannot pass a line that was refused; nothing new was appended";
 
 #[derive(Default)]
-pub struct Refusals {
+pub struct RefusalReporter {
     /// The last [`WINDOW`] changes that were given to the writer. Its pending changes are at the end.
     recent_changes: VecDeque<InputChange>,
     first_error: Option<String>,
 }
 
-impl Refusals {
+impl RefusalReporter {
     /// Queues the change in `writer`, and remembers its line in case it is refused.
     pub fn queue(&mut self, writer: &mut Writer, input: InputChange) {
         writer.push(input.change.clone());

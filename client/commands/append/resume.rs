@@ -25,7 +25,7 @@ use raft_lab::types::Index;
 
 use super::compare::{Comparison, StoredData, text_of};
 use super::input::{ChangeReceiver, InputChange};
-use super::refusals::Refusals;
+use super::refusals::RefusalReporter;
 use crate::net::writer::{ResumePoint, ResumeToken, Writer};
 use crate::terminal::output::{Failure, print_stderr};
 
@@ -47,7 +47,7 @@ impl ResumeChecker {
         token: ResumeToken,
         key: Option<&str>,
         input: &ChangeReceiver,
-        refusals: &mut Refusals,
+        refusals: &mut RefusalReporter,
     ) -> Result<Self, Failure> {
         let ResumePoint { committed: old_line_count, skipped: skipped_line_count } = writer.resume(token)?;
         if skipped_line_count > 0 {

@@ -74,7 +74,7 @@ impl ClusterOutput {
 
     pub fn remove_footer(&mut self) {
         if let ClusterOutput::Rows(terminal) = self {
-            terminal.pending.push(Change::RemoveFooter);
+            terminal.pending.push(ScreenUpdate::RemoveFooter);
         }
     }
 
@@ -129,10 +129,10 @@ pub struct TerminalOutput {
     /// Skips lines that arrive faster than the terminal can show them.
     throttle: Throttle,
     /// The changes since the last flush.
-    pending: Vec<Change>,
+    pending: Vec<ScreenUpdate>,
 }
 
-enum Change {
+enum ScreenUpdate {
     LogLine(WatchedLine),
     Message(String),
     RemoveFooter,
@@ -140,7 +140,7 @@ enum Change {
 
 impl TerminalOutput {
     fn push_message(&mut self, message: String) {
-        self.pending.push(Change::Message(message));
+        self.pending.push(ScreenUpdate::Message(message));
     }
 
     fn push_lines(&mut self, mut lines: Vec<(NodeId, WatchedLine)>) {
@@ -151,7 +151,7 @@ impl TerminalOutput {
 
         for (node, line) in lines {
             if line.event().is_some() {
-                self.pending.push(Change::LogLine(line));
+                self.pending.push(ScreenUpdate::LogLine(line));
             } else {
                 // The line could not be parsed, so it has no condensed form.
                 self.push_message(format!("{node}: {}", line.text()));
@@ -173,9 +173,9 @@ impl TerminalOutput {
 
         for change in self.pending.drain(..) {
             match change {
-                Change::LogLine(line) => self.rows.push(&line),
-                Change::Message(message) => self.rows.push_message(&message),
-                Change::RemoveFooter => self.rows.remove_footer(),
+                ScreenUpdate::LogLine(line) => self.rows.push(&line),
+                ScreenUpdate::Message(message) => self.rows.push_message(&message),
+                ScreenUpdate::RemoveFooter => self.rows.remove_footer(),
             }
         }
         self.throttle.print(&self.rows.render(screen))?;

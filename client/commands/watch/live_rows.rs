@@ -109,7 +109,7 @@ impl LiveRows {
                 self.format_wrapped(&group.last_event, &heartbeats_text(group), screen_width)
             }
             WatchRow::Faults(group) => self.format_wrapped(&group.last_event, &faults_text(group), screen_width),
-            WatchRow::Text(text) => Row::without_colors(format!("{text}\n")),
+            WatchRow::UnparsedLine(text) => Row::without_colors(format!("{text}\n")),
             // Do not wrap a message, because it may contain a path or command that the user wants to copy.
             WatchRow::Message(text) => Row::without_colors(format!("-- {text}\n")),
         }

@@ -27,7 +27,7 @@ pub enum WatchRow {
     /// A group of faults injected by a story.
     Faults(FaultGroup),
     /// A line that cannot be parsed as an event.
-    Text(String),
+    UnparsedLine(String),
     /// A message from the client, as opposed to a node's log line.
     Message(String),
 }
@@ -50,7 +50,7 @@ pub struct RowBuilder {
 impl RowBuilder {
     pub fn push(&mut self, line: &WatchedLine) {
         let Some(event) = line.event() else {
-            self.push_text_row(WatchRow::Text(line.text().to_string()));
+            self.push_text_row(WatchRow::UnparsedLine(line.text().to_string()));
             return;
         };
         self.observe(event);
@@ -76,7 +76,7 @@ impl RowBuilder {
         self.uncommitted.observe(event);
     }
 
-    /// Adds a [`WatchRow::Text`] or a [`WatchRow::Message`].
+    /// Adds a [`WatchRow::UnparsedLine`] or a [`WatchRow::Message`].
     pub fn push_text_row(&mut self, row: WatchRow) {
         self.finish_heartbeats();
         self.finished_rows.push(row);

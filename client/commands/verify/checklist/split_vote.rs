@@ -10,7 +10,7 @@ use raft_lab::verify::logs::{LogLine, Logs};
 use super::evidence::{Observation, is_election_win, not_seen};
 
 /// Two nodes that became candidates in the same term, which nobody won.
-struct Rivals {
+struct RivalCandidates {
     term: Term,
     /// The position, in `Logs::lines`, of the line in which the first node becomes a candidate.
     first_candidacy: usize,
@@ -21,7 +21,7 @@ struct Rivals {
 /// Looks for a term with two candidates and no majority for any candidate, followed by a successful election.
 pub fn find_split_vote(logs: &Logs) -> Observation {
     let lines = &logs.lines;
-    let Some(Rivals { term, first_candidacy, second_candidacy }) = find_rivals(logs) else {
+    let Some(RivalCandidates { term, first_candidacy, second_candidacy }) = find_rivals(logs) else {
         return not_seen("no line shows a split vote");
     };
 
@@ -37,7 +37,7 @@ pub fn find_split_vote(logs: &Logs) -> Observation {
 }
 
 /// Returns the first two nodes that became candidates in the same undecided term.
-fn find_rivals(logs: &Logs) -> Option<Rivals> {
+fn find_rivals(logs: &Logs) -> Option<RivalCandidates> {
     let decided_terms = decided_terms(logs);
     let mut first_candidacy_by_term: BTreeMap<Term, usize> = BTreeMap::new();
 
@@ -51,7 +51,7 @@ fn find_rivals(logs: &Logs) -> Option<Rivals> {
         let first_candidacy = *first_candidacy_by_term.entry(event.term).or_insert(position);
         let first_candidate = logs.lines[first_candidacy].event.node;
         if event.node != first_candidate {
-            return Some(Rivals { term: event.term, first_candidacy, second_candidacy: position });
+            return Some(RivalCandidates { term: event.term, first_candidacy, second_candidacy: position });
         }
     }
     None
