@@ -127,7 +127,7 @@ impl StudentNodes {
         let started_at = Instant::now();
         while started_at.elapsed() < APPEND_TIMEOUT {
             for node in ALL_NODES {
-                if !self.network.is_serving(node) {
+                if !self.network.is_listening(node) {
                     continue;
                 }
                 let call = self.network.call_node(node, "is_leader", Vec::new(), IS_LEADER_TIMEOUT);

@@ -142,7 +142,7 @@ fn is_hidden_or_system_name(name: &OsStr) -> bool {
 }
 
 /// Returns the reason why a submission cannot be tested, if it is or contains an unreadable entry.
-pub fn why_unreadable(path: &Path) -> Option<String> {
+pub fn unreadable_reason(path: &Path) -> Option<String> {
     if path.is_dir() {
         return StudentDir::read(path).unreadable_entries.first().map(|entry| entry.reason.clone());
     }

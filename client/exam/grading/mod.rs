@@ -104,7 +104,7 @@ fn report_results(
 ) -> Result<Vec<u8>, Failure> {
     let mut summary_lines = String::new();
     let mut exit_codes = Vec::new();
-    for (index, file) in submissions.rows.iter().enumerate() {
+    for (index, file) in submissions.graded_paths.iter().enumerate() {
         let outcomes = result_collector.wait_for(index)?;
         let path = file.display().to_string();
         let name = escape_free_text(&path);
@@ -122,7 +122,7 @@ fn report_results(
         exam_output.add_csv_row(&grade_table::row(checks, &outcomes, &name))?;
     }
 
-    let file_count = submissions.rows.len();
+    let file_count = submissions.graded_paths.len();
     if file_count > 1 {
         exam_output.print(&format!("\n{file_count} files\n{summary_lines}"))?;
     }

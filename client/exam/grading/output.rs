@@ -87,7 +87,7 @@ fn test_election_output(trial: &mut Trial) -> Result<Vec<MissingLine>, CheckErro
     let candidate = NodeId(2);
     let incoming_request = trial.request_vote(STUDENT_NODE, term, candidate)?;
     trial.sleep(PRINT_DELAY)?;
-    trial.wait_during_election(|trial| !trial.vote_requests().is_empty())?;
+    trial.wait_with_election_limit(|trial| !trial.vote_requests().is_empty())?;
     trial.sleep(PRINT_DELAY)?;
 
     let mut missing_lines = Vec::new();
@@ -121,7 +121,7 @@ fn test_replication_output(trial: &mut Trial, first_leader: NodeId) -> Result<Re
     }
 
     // The leader may change during this wait.
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
     let leader = trial.wait_for_leader()?.unwrap_or(first_leader);
     let client_call = trial.append_with_retries(leader, TEST_ENTRY)?;
     let is_entry_printed = wait_until_follower_prints_entry(trial, leader)?;
@@ -200,7 +200,7 @@ fn fail_with_missing_lines(
 /// An exception in a method may skip the line that prints. Other checks report the exception.
 fn inconclusive_if_exception(trial: &Trial) -> Result<(), CheckError> {
     let call = trial.world.history.calls.iter().find(|call| call.exception_location.is_some());
-    match call.and_then(Problem::of_call) {
+    match call.and_then(Problem::from_failed_call) {
         Some(problem) => trial.inconclusive(problem.text, problem.rule),
         None => Ok(()),
     }

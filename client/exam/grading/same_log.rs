@@ -46,7 +46,7 @@ struct MissingEntry<'a> {
 /// Appends two entries back to back, and checks that all three nodes store both, in equal logs.
 pub fn check_same_log(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
     trial.record_claim(&format!("see leader {}", leader.0))?;
     let appends = append_test_entries(&mut trial, leader)?;
 
@@ -106,7 +106,7 @@ fn append_test_entries(trial: &mut Trial, leader: NodeId) -> Result<Vec<Recorded
 /// Returns true if a message in flight belongs to a call without the first test entry. Such a call counts as an empty
 /// heartbeat, because this function is used only before the second entry is appended.
 fn is_empty_heartbeat_in_flight(world: &World) -> bool {
-    let mut calls_in_flight = world.in_flight.iter().map(|message| &world.history.calls[message.call]);
+    let mut calls_in_flight = world.in_flight.iter().map(|message| &world.history.calls[message.call_number]);
     calls_in_flight.any(|call| !call.contains_text(TEST_ENTRIES[0]))
 }
 
@@ -135,7 +135,7 @@ fn find_holders(world: &mut World, text: &str) -> Result<Vec<NodeId>, CheckError
 
     // The logs may have split entries, and the whole text may be in a list of messages that only some nodes keep.
     for node in ALL_NODES {
-        if !holders.contains(&node) && world.search_number(node, text)? {
+        if !holders.contains(&node) && world.search_entry_number(node, text)? {
             holders.push(node);
         }
     }

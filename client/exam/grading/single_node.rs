@@ -25,7 +25,7 @@ use super::result::{
 use super::startup::start_serving_nodes;
 use super::timing::LEADER_WAIT_SECS;
 use super::trial::{TEST_ENTRY, Trial};
-use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, unless_custom_voting, wait_for_election};
+use super::votes::{PEERS_REFUSE_VOTES, STUDENT_NODE, inconclusive_if_custom_voting, wait_for_election};
 use crate::exam::student::history::{RUN_START, RecordedCall};
 use crate::exam::student::world::World;
 
@@ -66,7 +66,7 @@ fn check_win_with_two_votes(mut trial: Trial) -> CheckResult {
 
     // Wait for node_2's vote only. With that vote and its own, the node has a majority and need not ask node_3.
     let is_granted = |call: &RecordedCall| call.is_vote_request() && call.returned_truthy();
-    let has_vote = trial.wait_during_election(|trial| !trial.calls_since(since, is_granted).is_empty())?;
+    let has_vote = trial.wait_with_election_limit(|trial| !trial.calls_since(since, is_granted).is_empty())?;
     if has_vote {
         // Allow time for the node to become the leader, because some students' nodes count their votes after a delay.
         let is_leader = trial.wait_until(LEADER_WAIT_SECS, |trial| trial.leaders() == [STUDENT_NODE])?;
@@ -82,7 +82,7 @@ fn check_win_with_two_votes(mut trial: Trial) -> CheckResult {
     let seconds = trial.now() - since;
     let message = format!("node_1 does not become leader within {seconds:.0} s, although node_2 would vote for it");
     let failure = trial.fail_with_problem(RULE_BECOME_LEADER, message, evidence, "see leader");
-    unless_custom_voting(&mut trial, failure)
+    inconclusive_if_custom_voting(&mut trial, failure)
 }
 
 // The remaining checks need node_1 as the leader.
@@ -95,12 +95,12 @@ pub fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
     let mut trial = start_serving_nodes(world, &["play 2 votes", "play 3 votes"])?;
 
     let is_completed_heartbeat = |call: &RecordedCall| call.is_heartbeat() && call.ended_at.is_some();
-    let is_working_leader = trial.wait_during_election(|trial| {
+    let is_working_leader = trial.wait_with_election_limit(|trial| {
         trial.leaders() == [STUDENT_NODE] && trial.calls_since(RUN_START, is_completed_heartbeat).len() >= 2
     })?;
     if !is_working_leader {
         let result = trial.inconclusive_with_problem("the check needs a leader that sends heartbeats");
-        return unless_custom_voting(&mut trial, result);
+        return inconclusive_if_custom_voting(&mut trial, result);
     }
 
     // A *custom* heartbeat differs from the assignment's. It may expect other answers than the stubs' True or False.
@@ -120,7 +120,7 @@ pub const NO_ENTRY_SENT: &str = "the check needs a leader that sends strings";
 /// the client's last call, or `None` if the leader takes the entry in no attempt.
 pub fn append_until_taken(trial: &mut Trial) -> Result<Option<RecordedCall>, CheckError> {
     for _ in 0..MAX_APPENDS {
-        trial.wait_between_heartbeats()?;
+        trial.wait_until_between_heartbeats()?;
         let client_call = trial.append(STUDENT_NODE, TEST_ENTRY)?;
         if client_call.returned_truthy() {
             return Ok(Some(client_call));
@@ -165,10 +165,10 @@ fn check_answers_of_leader(world: &mut World) -> CheckResult {
         (Err(CheckError::Fail(failure)), _) | (_, Err(CheckError::Fail(failure))) => Err(CheckError::Fail(failure)),
         (Err(inconclusive), _) | (_, Err(inconclusive)) => Err(inconclusive),
 
-        (Ok(Rejections::EntryNotConfirmed), Ok(_)) => {
+        (Ok(RejectionOutcome::EntryNotConfirmed), Ok(_)) => {
             Ok("an append is not confirmed if both followers refuse it or are stopped".to_string())
         }
-        (Ok(Rejections::Untested), Ok(client_call)) => {
+        (Ok(RejectionOutcome::Untested), Ok(client_call)) => {
             // Only the stopped followers can show that the leader looks at the answers. An exception does not show it.
             if let Some(exception) = client_call.exception_summary() {
                 let reason = format!("without followers, leader_receive_log() raises {exception}");
@@ -180,16 +180,16 @@ fn check_answers_of_leader(world: &mut World) -> CheckResult {
 }
 
 /// The two ways in which a leader can get through [`check_with_rejecting_followers`].
-enum Rejections {
+enum RejectionOutcome {
     /// The leader has not returned True for the rejected entry, which is correct.
     EntryNotConfirmed,
     /// The run proves nothing. For example, the leader raises an exception, or is allowed to ignore rejections.
     Untested,
 }
 
-fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, CheckError> {
+fn check_with_rejecting_followers(world: &mut World) -> Result<RejectionOutcome, CheckError> {
     let mut trial = start_as_leader(world)?;
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
 
     // A `full` stub rejects every entry.
     trial.execute("play 2 full")?;
@@ -203,7 +203,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, Check
     let Some(violation) = trial.world.history.check_unreplicated_ack(&client_call) else {
         // If the append has returned True all the same, a call with the entry may still be pending, for example.
         let proves_nothing = client_call.returned_truthy() || client_call.exception_location.is_some();
-        return Ok(if proves_nothing { Rejections::Untested } else { Rejections::EntryNotConfirmed });
+        return Ok(if proves_nothing { RejectionOutcome::Untested } else { RejectionOutcome::EntryNotConfirmed });
     };
 
     // The client has got True, and no follower has accepted the entry. There are two excuses. First, the entry may have
@@ -215,7 +215,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, Check
     if trial.has_sent(TEST_ENTRY) {
         let can_reject = trial.probe_heartbeat_rejection(STUDENT_NODE)?;
         if !can_reject {
-            return Ok(Rejections::Untested);
+            return Ok(RejectionOutcome::Untested);
         }
     }
     trial.fail_with_violation(violation)
@@ -224,7 +224,7 @@ fn check_with_rejecting_followers(world: &mut World) -> Result<Rejections, Check
 /// Stops both followers, and appends up to two entries. Returns the client's first call.
 fn check_with_stopped_followers(world: &mut World) -> Result<RecordedCall, CheckError> {
     let mut trial = start_as_leader(world)?;
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
     trial.execute("crash 2 3")?;
 
     // Append immediately, which catches a leader that relies on the answers to its last heartbeat.
@@ -253,11 +253,11 @@ pub fn check_commit_with_one_follower(world: &mut World) -> CheckResult {
     let mut trial = start_as_leader(world)?;
     // The script of a failure is shortened later. This claim keeps the election in it.
     trial.record_claim("see leader 1")?;
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
 
     trial.execute("crash 3")?;
     trial.sleep_for_two_heartbeats()?;
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
 
     // The leader may have exited, for example because its call to node_3 has raised an exception.
     if trial.exited_node().is_some() {

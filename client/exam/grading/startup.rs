@@ -1,7 +1,7 @@
 //! Checks that a student's nodes start, and diagnoses common reasons why they do not.
 //!
 //! A node is *serving* once it answers `is_leader()`, which the exam calls on each node periodically.
-//! [`NodeState::Serving`] means less: only that the node's port is open.
+//! [`NodeState::Listening`] means less: only that the node's port is open.
 //!
 //! A check controls the nodes through a [`Trial`]. A failure includes a script that reproduces it. In a script, `lab 3`
 //! starts three nodes, and `see leader` asserts that there is a leader. That assertion ends the script for nodes that
@@ -12,7 +12,7 @@ use std::path::Path;
 use raft_lab::text::escape_free_text;
 use raft_lab::types::NodeId;
 
-use super::directory::why_unreadable;
+use super::directory::unreadable_reason;
 use super::problem::Problem;
 use super::result::{CheckError, CheckResult, fail, inconclusive};
 use super::trial::Trial;
@@ -38,7 +38,7 @@ const RULE_NO_INPUT: &str = "A node gets no keyboard input. Its number is sys.ar
 /// Checks that each node starts and replies to `is_leader()`.
 pub fn check_nodes_start(world: &mut World) -> CheckResult {
     // An archive or an unreadable file cannot be tested.
-    if let Some(reason) = why_unreadable(&world.file) {
+    if let Some(reason) = unreadable_reason(&world.file) {
         return inconclusive(reason, "");
     }
     // The path is a directory only if `submissions.rs` found no Python file in the student's directory.
@@ -117,13 +117,13 @@ fn explain_why_not_serving(trial: &mut Trial, node: NodeId) -> Result<(), CheckE
             }
             fail_with_symptom(trial, node, RULE_SERVE_ON_PORT, "does not answer is_leader(): port 1234 is not open")
         }
-        Some(NodeState::Serving(_) | NodeState::LocalhostOnly | NodeState::Stub(_)) => {
+        Some(NodeState::Listening(_) | NodeState::LocalhostOnly | NodeState::Stub(_)) => {
             if !accepts_connections {
                 let symptom = "does not answer is_leader(): port 1234 is open, but accepts no connection";
                 return fail_with_symptom(trial, node, RULE_ACCEPT_CONNECTIONS, symptom);
             }
             // The call may have reached the node, and raised an exception there.
-            if let Some(problem) = last_exam_call(trial, node).and_then(Problem::of_call) {
+            if let Some(problem) = last_exam_call(trial, node).and_then(Problem::from_failed_call) {
                 let message = with_diagnosis(problem.text, trial.world, NO_EXCEPTION);
                 return trial.fail(problem.rule, message, problem.evidence, "see leader");
             }

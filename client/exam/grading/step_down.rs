@@ -11,7 +11,7 @@ use super::result::{CheckError, CheckResult, evidence_lines, with_optional_part}
 use super::single_node::{NO_REGULAR_HEARTBEATS, start_as_leader};
 use super::three_nodes::{check_no_leader_when_alone, election_evidence, has_regular_heartbeats, start_with_leader};
 use super::trial::Trial;
-use super::two_leaders::{ELECTIONS, Election, cause_election, describe_result, leader_polls};
+use super::two_leaders::{FORCED_ELECTION_COUNT, ForcedElection, describe_result, force_election, leader_polls};
 use super::votes::STUDENT_NODE;
 use crate::exam::student::history::RecordedCall;
 use crate::exam::student::rules::{EvidenceLine, NO_REMARK};
@@ -23,7 +23,7 @@ const RULE_STEP_DOWN: &str = "A leader that learns of a newer term becomes a fol
 const RULE_FORMER_LEADER_FOLLOWS: &str =
     "A leader that steps down sends no more heartbeats. Without heartbeats, the nodes elect a new leader.
   What stops the heartbeats of a former leader, and what restarts its election timer?";
-const RULE_COUNT_ANEW: &str = "A vote counts only in its term.
+const RULE_RESET_VOTE_COUNT: &str = "A vote counts only in its term.
   Does each election count its votes anew?";
 const RULE_LEAD_AGAIN: &str = "A former leader can lead again.
   Which flag, timer or thread is not reset after it votes or steps down?";
@@ -36,7 +36,7 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
 
     // If the heartbeats stop in the first term too, stepping down is not the cause.
     let Ok(mut trial) = start_as_leader(world) else { return result };
-    if !trial.wait_during_election(has_regular_heartbeats)? {
+    if !trial.wait_with_election_limit(has_regular_heartbeats)? {
         return trial.inconclusive_with_problem(NO_REGULAR_HEARTBEATS);
     }
 
@@ -49,8 +49,8 @@ pub fn check_step_down(world: &mut World) -> CheckResult {
 /// Checks that an election while a leader is running ends with exactly one leader, which may be any node.
 fn check_one_leader(world: &mut World) -> CheckResult {
     let (mut trial, _) = start_with_leader(world, &[])?;
-    for _ in 0..ELECTIONS {
-        let Some(election) = cause_election(&mut trial)? else {
+    for _ in 0..FORCED_ELECTION_COUNT {
+        let Some(election) = force_election(&mut trial)? else {
             return trial.inconclusive_with_problem("the check needs three running nodes and a stable leader");
         };
         let follower = election.follower;
@@ -62,7 +62,7 @@ fn check_one_leader(world: &mut World) -> CheckResult {
         }
 
         // Two nodes may lead for a while. If both then step down, the next election gets its own time limit.
-        let is_resolved = trial.wait_during_election(|trial| trial.leaders().len() <= 1)?;
+        let is_resolved = trial.wait_with_election_limit(|trial| trial.leaders().len() <= 1)?;
         if is_resolved {
             trial.wait_for_leader()?;
         }
@@ -80,7 +80,7 @@ fn exception_remark(trial: &Trial) -> String {
     message.map_or(String::new(), |message| format!(" ({message})"))
 }
 
-fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckResult {
+fn fail_without_single_leader(trial: &mut Trial, election: &ForcedElection) -> CheckResult {
     let mut evidence = evidence_lines(trial.calls_since(election.fired_at, RecordedCall::is_vote_request));
     evidence.extend(leader_polls(trial));
 
@@ -101,7 +101,7 @@ fn fail_without_single_leader(trial: &mut Trial, election: &Election) -> CheckRe
 /// Makes node_1, the leader, step down. Returns the evidence for that: the calls that node_1 has received, and its
 /// first False from `is_leader()`. Returns `None` if it keeps leading, or has stopped leading by itself.
 fn depose_leader(trial: &mut Trial) -> Result<Option<Vec<EvidenceLine>>, CheckError> {
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
     trial.record_elapsed_time()?;
     if !trial.has_leader() {
         return Ok(None);
@@ -171,10 +171,10 @@ pub fn check_alone(world: &mut World) -> CheckResult {
     let text = "the exam stops node_2 and node_3".to_string();
     evidence.push(EvidenceLine { at: trial.now(), text, remark: NO_REMARK, page_line: None });
 
-    if trial.wait_during_election(|trial| trial.has_leader())? {
+    if trial.wait_with_election_limit(|trial| trial.has_leader())? {
         add_new_lines(&mut evidence, election_evidence(&trial));
         let message = "node_1 steps down, and leads again while both others are stopped";
-        return trial.fail(RULE_COUNT_ANEW, message, evidence, "# node_1 must not lead now.");
+        return trial.fail(RULE_RESET_VOTE_COUNT, message, evidence, "# node_1 must not lead now.");
     }
     Ok(summary)
 }

@@ -17,7 +17,7 @@ use std::path::{self, Path, PathBuf};
 
 use raft_lab::text::escape_free_text;
 
-use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, read_error, why_unreadable};
+use super::directory::{DirListing, StudentDir, archive_notice, lowercase_extension, read_error, unreadable_reason};
 use crate::exam::student::source::read_source;
 use crate::terminal::options::is_python_file;
 use crate::terminal::output::Failure;
@@ -25,7 +25,7 @@ use crate::terminal::output::Failure;
 #[derive(Default)]
 pub struct Submissions {
     /// The paths to grade. A row is a directory if the student has no Python file.
-    pub rows: Vec<PathBuf>,
+    pub graded_paths: Vec<PathBuf>,
     /// Notices about skipped files in a student's directory. The key is the file in whose report it is printed.
     skip_notices: BTreeMap<PathBuf, String>,
     /// The directory entries that are not graded, each with the reason.
@@ -52,17 +52,17 @@ impl Submissions {
                 }
                 // The argument is one student of several, as in `handed-in/*`, so do not stop. This path does not
                 // pass the startup check, and the student's report then gives the reason.
-                submissions.rows.push(path.to_owned());
+                submissions.graded_paths.push(path.to_owned());
             }
         }
 
-        submissions.remove_online_text_rows();
+        submissions.skip_redundant_online_text();
         Ok(submissions)
     }
 
     pub fn absolute_paths(&self) -> Result<Vec<PathBuf>, Failure> {
         let usage_error = |file: &Path, error| Failure::Usage(format!("{}: {error}", file.display()));
-        self.rows.iter().map(|file| path::absolute(file).map_err(|error| usage_error(file, error))).collect()
+        self.graded_paths.iter().map(|file| path::absolute(file).map_err(|error| usage_error(file, error))).collect()
     }
 
     fn add_file(&mut self, file: &Path) -> Result<(), String> {
@@ -71,19 +71,19 @@ impl Submissions {
             if archive_notice(file).is_some() { File::open(file).map(drop) } else { read_source(file).map(drop) };
         readable.map_err(|error| read_error(file, &error))?;
 
-        self.rows.push(file.to_owned());
+        self.graded_paths.push(file.to_owned());
         Ok(())
     }
 
     /// Adds the rows for a directory of submissions, and lists its other entries as not graded.
     fn add_dir(&mut self, path: &Path, is_output: &dyn Fn(&Path) -> bool) -> Result<(), String> {
         let listing = read_without_output_dirs(path, is_output)?;
-        let Some(rows) = select_rows(&listing) else {
+        let Some(rows) = select_graded_paths(&listing) else {
             return Err(format!("{} contains no Python file", path.display()));
         };
 
-        self.record_ungraded(listing, &count_rows_below(&rows), is_output);
-        self.rows.extend(rows);
+        self.record_ungraded(listing, &count_graded_paths_below(&rows), is_output);
+        self.graded_paths.extend(rows);
         Ok(())
     }
 
@@ -96,7 +96,7 @@ impl Submissions {
     ) {
         for file in listing.files {
             if !row_counts.contains_key(file.as_path()) && !is_output(&file) {
-                let reason = why_file_has_no_row(&file);
+                let reason = ungraded_file_reason(&file);
                 self.ungraded.insert(file, reason);
             }
         }
@@ -105,7 +105,7 @@ impl Submissions {
         for dir in listing.dirs {
             let row_count = row_counts.get(dir.as_path()).copied().unwrap_or(0);
             if row_count == 0 {
-                let reason = why_dir_has_no_row(&dir);
+                let reason = ungraded_dir_reason(&dir);
                 self.ungraded.insert(dir, reason);
                 continue;
             }
@@ -145,17 +145,17 @@ impl Submissions {
 
     /// Moodle exports the text that a student has typed into the submission form as a separate entry. Unless a Python
     /// file or an archive is attached to it, it keeps its row only if the student has no other.
-    fn remove_online_text_rows(&mut self) {
-        let other_rows = self.rows.iter().filter(|row| !is_online_text(row));
-        let graded_students: BTreeSet<String> = other_rows.filter_map(|row| moodle_student(row)).collect();
+    fn skip_redundant_online_text(&mut self) {
+        let other_paths = self.graded_paths.iter().filter(|row| !is_online_text(row));
+        let graded_students: BTreeSet<String> = other_paths.filter_map(|row| moodle_student(row)).collect();
 
-        for row in std::mem::take(&mut self.rows) {
+        for row in std::mem::take(&mut self.graded_paths) {
             let is_redundant =
                 is_online_text(&row) && moodle_student(&row).is_some_and(|student| graded_students.contains(&student));
             if is_redundant {
                 self.ungraded.insert(row, "Moodle online text; this student has also submitted a file".to_string());
             } else {
-                self.rows.push(row);
+                self.graded_paths.push(row);
             }
         }
     }
@@ -208,7 +208,7 @@ fn has_only_saved_pages(dir: &Path, is_output: &dyn Fn(&Path) -> bool) -> bool {
 /// 2. If there are `.py` files next to it, students hand in single files, so it is no student's and gets no row.
 /// 3. If it has other Python files, they get the rows.
 /// 4. The subdirectory itself gets the row.
-fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
+fn select_graded_paths(listing: &DirListing) -> Option<Vec<PathBuf>> {
     let is_submission = |file: &Path| file.is_file() && (is_python_file(file) || lowercase_extension(file) == "zip");
     let mut rows: Vec<PathBuf> = listing.files.iter().filter(|file| is_submission(file)).cloned().collect();
     if rows.is_empty() && listing.dirs.iter().all(|dir| StudentDir::read(dir).has_no_submission()) {
@@ -234,7 +234,7 @@ fn select_rows(listing: &DirListing) -> Option<Vec<PathBuf>> {
 }
 
 /// Returns the number of rows at or below each path. A path without any is absent.
-fn count_rows_below(rows: &[PathBuf]) -> BTreeMap<&Path, usize> {
+fn count_graded_paths_below(rows: &[PathBuf]) -> BTreeMap<&Path, usize> {
     let mut row_counts = BTreeMap::new();
     for ancestor in rows.iter().flat_map(|row| row.ancestors()) {
         *row_counts.entry(ancestor).or_default() += 1;
@@ -242,18 +242,18 @@ fn count_rows_below(rows: &[PathBuf]) -> BTreeMap<&Path, usize> {
     row_counts
 }
 
-fn why_file_has_no_row(file: &Path) -> String {
+fn ungraded_file_reason(file: &Path) -> String {
     if !file.is_file() {
         "not a regular file".to_string()
     } else if is_python_file(file) {
         // This file is in a subdirectory. At the top level, every Python file gets a row.
-        why_unreadable(file).unwrap_or("it does not contain request_vote".to_string())
+        unreadable_reason(file).unwrap_or("it does not contain request_vote".to_string())
     } else {
         archive_notice(file).unwrap_or("its name does not end with .py".to_string())
     }
 }
 
-fn why_dir_has_no_row(dir: &Path) -> String {
+fn ungraded_dir_reason(dir: &Path) -> String {
     let contents = StudentDir::read(dir);
     if let Some(entry) = contents.unreadable_entries.first() {
         entry.reason.clone()
@@ -279,7 +279,7 @@ fn moodle_student(row: &Path) -> Option<String> {
 fn is_online_text(row: &Path) -> bool {
     row.to_string_lossy().contains("_assignsubmission_onlinetext")
         && !is_python_file(row)
-        && why_unreadable(row).is_none()
+        && unreadable_reason(row).is_none()
 }
 
 /// Lists the first few files, with paths relative to `dir`. `escape_free_text` escapes control characters in their names.

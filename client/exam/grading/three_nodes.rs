@@ -18,7 +18,7 @@ use super::result::{CheckError, CheckResult, evidence_lines, evidence_lines_with
 use super::startup::{start_serving_nodes, wait_until_serving};
 use super::trial::Trial;
 use super::two_leaders::leader_polls;
-use super::votes::unless_custom_voting;
+use super::votes::inconclusive_if_custom_voting;
 use crate::exam::student::history::{RUN_START, RecordedCall};
 use crate::exam::student::rules::{EvidenceLine, NO_REMARK, RULE_REPLICATE};
 use crate::exam::student::world::World;
@@ -96,7 +96,7 @@ pub fn check_follower_crash(world: &mut World) -> CheckResult {
     let (mut trial, leader) = start_with_leader(world, &[])?;
     let follower = trial.other_nodes(leader)[0];
     trial.sleep_for_two_heartbeats()?;
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
     expect_same_leader(&mut trial, leader, NO_SITUATION)?;
 
     trial.execute(&format!("crash {}", follower.0))?;
@@ -114,7 +114,7 @@ pub fn check_follower_crash(world: &mut World) -> CheckResult {
 pub fn check_leader_crash(world: &mut World) -> CheckResult {
     let (mut trial, old_leader) = start_with_leader(world, &[])?;
     trial.sleep_for_two_heartbeats()?;
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
     expect_same_leader(&mut trial, old_leader, NO_SITUATION)?;
 
     trial.execute(&format!("crash {}", old_leader.0))?;
@@ -159,7 +159,7 @@ pub fn check_split_vote(world: &mut World) -> CheckResult {
     // that timer is broken, so require a heartbeat. Allow as much time for it as for an election.
     let is_leader_heartbeat = |call: &RecordedCall| call.is_heartbeat() && call.calling_node() == Some(leader);
     let sends_heartbeat =
-        trial.wait_during_election(|trial| !trial.calls_since(stable_since, is_leader_heartbeat).is_empty())?;
+        trial.wait_with_election_limit(|trial| !trial.calls_since(stable_since, is_leader_heartbeat).is_empty())?;
     if !sends_heartbeat {
         return trial.inconclusive_with_problem(&format!("the elections stop, but {leader} then sends no heartbeat"));
     }
@@ -250,7 +250,7 @@ fn fail_for_unresolved_split_vote<T>(trial: &mut Trial, elapsed: f64) -> Result<
     };
     let message = format!("two nodes start an election at the same time, and after {elapsed:.0} s {state}");
     let failure = trial.fail_with_problem(rule, message, election_evidence(trial), &claim);
-    unless_custom_voting(trial, failure)
+    inconclusive_if_custom_voting(trial, failure)
 }
 
 /// Checks that a node keeps working after calls to stopped nodes.
@@ -267,7 +267,7 @@ pub fn check_survives_failed_calls(world: &mut World) -> CheckResult {
 /// Lets node_1 run alone. Checks that it wins an election once `voter` returns, while the third node stays stopped.
 fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<(), CheckError> {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
-    trial.wait_during_election(has_called_stopped_node)?;
+    trial.wait_with_election_limit(has_called_stopped_node)?;
     let Some(first_contact_at) = trial.world.history.first_call_to_stopped_node_at() else {
         return inconclusive_as_no_stopped_node_called(&trial);
     };
@@ -275,7 +275,7 @@ fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<()
 
     trial.execute(&format!("play {} votes", voter.0))?;
     let is_sole_leader = |trial: &Trial| trial.leaders() == [NodeId(1)];
-    let was_elected = trial.wait_during_election(is_sole_leader)?;
+    let was_elected = trial.wait_with_election_limit(is_sole_leader)?;
     trial.sleep_for_two_heartbeats()?;
     if was_elected && is_sole_leader(&trial) {
         return Ok(());
@@ -292,7 +292,7 @@ fn expect_election_with_one_voter(world: &mut World, voter: NodeId) -> Result<()
         format!("{situation}, but node_1 does not become leader within {:.0} s", trial.leader_wait_secs())
     };
     let failure = trial.fail_with_problem(RULE_TOLERATE_CRASHES, message, evidence, "see leader");
-    unless_custom_voting(&mut trial, failure)
+    inconclusive_if_custom_voting(&mut trial, failure)
 }
 
 /// The number of heartbeats that a leader must send after its election to count as still working.
@@ -304,7 +304,7 @@ fn expect_heartbeats_with_one_follower(world: &mut World) -> Result<(), CheckErr
 
     // Require several heartbeats, because a faulty leader may send one to the running follower before the call to the
     // stopped node kills its thread. Allow as much time for them as for an election.
-    let keeps_sending = trial.wait_during_election(has_regular_heartbeats)?;
+    let keeps_sending = trial.wait_with_election_limit(has_regular_heartbeats)?;
     if keeps_sending {
         return Ok(());
     }
@@ -332,7 +332,7 @@ pub fn has_regular_heartbeats(trial: &Trial) -> bool {
 /// assignment's code template lets a candidate compute its majority from only the nodes that reply.
 pub fn check_no_leader_when_alone(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["crash 2 3"])?;
-    trial.wait_during_election(|trial| trial.has_leader() || has_called_stopped_node(trial))?;
+    trial.wait_with_election_limit(|trial| trial.has_leader() || has_called_stopped_node(trial))?;
     if has_called_stopped_node(&trial) {
         // Allow two more elections, because a faulty node may add up its own votes.
         trial.wait_until(20.0, |trial| trial.has_leader())?;
@@ -400,7 +400,7 @@ fn expect_append(
     delivery_rule: &'static str,
     situation: &str,
 ) -> Result<(), CheckError> {
-    trial.wait_between_heartbeats()?;
+    trial.wait_until_between_heartbeats()?;
     expect_same_leader(trial, leader, situation)?;
 
     let since = trial.now();

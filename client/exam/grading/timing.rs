@@ -20,7 +20,7 @@ const MAX_ELECTION_TIMEOUT_SECS: f64 = 45.0;
 impl Trial<'_> {
     /// Waits until there is exactly one leader. Returns `None` on timeout.
     pub fn wait_for_leader(&mut self) -> Result<Option<NodeId>, CheckError> {
-        let found = self.wait_during_election(|trial| trial.leaders().len() == 1)?;
+        let found = self.wait_with_election_limit(|trial| trial.leaders().len() == 1)?;
         if !found {
             // A node may have won since the last periodic poll, so poll once more.
             self.record_elapsed_time()?;
@@ -32,7 +32,7 @@ impl Trial<'_> {
 
     /// Waits up to [`Self::leader_wait_secs`] for the condition to hold. Returns false on timeout. The limit is
     /// recomputed every second, because it changes once the nodes' election timeout has been observed.
-    pub fn wait_during_election(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
+    pub fn wait_with_election_limit(&mut self, condition: impl Fn(&Trial) -> bool) -> Result<bool, CheckError> {
         let started_at = self.now();
         while !self.wait_until(1.0, &condition)? {
             if self.now() > started_at + self.leader_wait_secs() {
@@ -128,7 +128,7 @@ const QUIET_PART_OF_INTERVAL: Range<f64> = 0.2..0.6;
 impl Trial<'_> {
     /// Waits until the leader is between two rounds. Checks call this before they append an entry or stop a node, so
     /// that a race with a heartbeat fails only `mid-round`, the check for that race.
-    pub fn wait_between_heartbeats(&mut self) -> Result<(), CheckError> {
+    pub fn wait_until_between_heartbeats(&mut self) -> Result<(), CheckError> {
         // Look at least ten times per heartbeat interval, for at most 10 s.
         for _ in 0..50 {
             if self.is_between_heartbeats() {

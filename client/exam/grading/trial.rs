@@ -183,7 +183,7 @@ impl Trial<'_> {
                 return Ok(call);
             }
             self.sleep(self.allowed_heartbeat_interval())?;
-            self.wait_between_heartbeats()?;
+            self.wait_until_between_heartbeats()?;
         }
 
         let last_call = self.append(node, text)?;

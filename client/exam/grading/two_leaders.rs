@@ -15,14 +15,14 @@ use crate::exam::student::rules::EvidenceLine;
 
 /// A follower may not know the leader's term, because a heartbeat carries none. Its first election is then in the
 /// leader's term, and it can win only the second.
-pub const ELECTIONS: usize = 2;
+pub const FORCED_ELECTION_COUNT: usize = 2;
 
 // The rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_VOTER_DOES_NOT_LEAD: &str = "A leader either refuses a vote, or grants it and becomes a follower.
   What does a leader do when it gets a vote request with a newer term?";
 
 /// An election that the exam has caused, by firing the election timer of `follower`.
-pub struct Election {
+pub struct ForcedElection {
     old_leader: NodeId,
     pub follower: NodeId,
     pub fired_at: f64,
@@ -31,11 +31,11 @@ pub struct Election {
 /// Fails if a leader votes for another node, and both lead from then on. Passes if there is no leader or a node exits,
 /// because other checks report those failures.
 pub fn check_vote_of_running_leader(trial: &mut Trial) -> Result<(), CheckError> {
-    for _ in 0..ELECTIONS {
-        let Some(election) = cause_election(trial)? else { return Ok(()) };
+    for _ in 0..FORCED_ELECTION_COUNT {
+        let Some(election) = force_election(trial)? else { return Ok(()) };
 
         // Both nodes may lead for a while, until one of them learns of the other.
-        trial.wait_during_election(|trial| vote_for_other_leader(trial, &election).is_none())?;
+        trial.wait_with_election_limit(|trial| vote_for_other_leader(trial, &election).is_none())?;
         if let Some(vote) = vote_for_other_leader(trial, &election) {
             let mut evidence = vec![vote.evidence_line_with_remark("the leader grants its vote")];
             evidence.extend(leader_polls(trial));
@@ -54,7 +54,7 @@ pub fn check_vote_of_running_leader(trial: &mut Trial) -> Result<(), CheckError>
 }
 
 /// If the old leader still leads, returns the vote that it has granted to another current leader.
-fn vote_for_other_leader<'a>(trial: &'a Trial, election: &Election) -> Option<&'a RecordedCall> {
+fn vote_for_other_leader<'a>(trial: &'a Trial, election: &ForcedElection) -> Option<&'a RecordedCall> {
     let leaders = trial.leaders();
     if !leaders.contains(&election.old_leader) {
         return None;
@@ -68,8 +68,8 @@ fn vote_for_other_leader<'a>(trial: &'a Trial, election: &Election) -> Option<&'
 
 /// Fires a follower's election timer, and lets the election finish. Returns `None` without doing so if there is no
 /// single leader, or if a node has exited.
-pub fn cause_election(trial: &mut Trial) -> Result<Option<Election>, CheckError> {
-    trial.wait_between_heartbeats()?;
+pub fn force_election(trial: &mut Trial) -> Result<Option<ForcedElection>, CheckError> {
+    trial.wait_until_between_heartbeats()?;
     let Some(old_leader) = trial.wait_for_leader()? else { return Ok(None) };
     trial.record_claim(&format!("see leader {}", old_leader.0))?;
     if trial.exited_node().is_some() {
@@ -80,7 +80,7 @@ pub fn cause_election(trial: &mut Trial) -> Result<Option<Election>, CheckError>
     let fired_at = trial.now();
     trial.execute(&format!("timer {}", follower.0))?;
     trial.sleep_for_two_heartbeats()?;
-    Ok(Some(Election { old_leader, follower, fired_at }))
+    Ok(Some(ForcedElection { old_leader, follower, fired_at }))
 }
 
 pub fn leader_polls(trial: &Trial) -> Vec<EvidenceLine> {
@@ -88,8 +88,8 @@ pub fn leader_polls(trial: &Trial) -> Vec<EvidenceLine> {
 }
 
 /// Describes an election that has not ended with exactly one leader.
-pub fn describe_result(trial: &Trial, election: &Election) -> String {
-    let Election { old_leader, follower, fired_at } = election;
+pub fn describe_result(trial: &Trial, election: &ForcedElection) -> String {
+    let ForcedElection { old_leader, follower, fired_at } = election;
     let elapsed = trial.now() - fired_at;
     let state = trial.describe_leader_count();
     format!("the exam lets {follower} time out while {old_leader} leads, and after {elapsed:.0} s {state}")

@@ -94,7 +94,7 @@ fn fail_for_denied_vote<T>(
 
     // If `request_vote()` has raised an exception, cite it as the `Problem` behind the failure. A method that returns
     // Python's None also causes an XML-RPC error, but that is an ordinary denial, so there is nothing to cite.
-    let exception = if request.returned_none() { None } else { Problem::of_call(request) };
+    let exception = if request.returned_none() { None } else { Problem::from_failed_call(request) };
     let rule = if request.response.is_none() { RULE_ANSWER_CALLS } else { RULE_VOTE_IN_NEW_TERM };
     trial.fail(rule, message, evidence, &claim).map_err(|error| error.with_problem(exception))
 }
@@ -193,7 +193,7 @@ fn start_as_voter(world: &mut World) -> Result<(Trial<'_>, RecordedCall), CheckE
         return Ok((trial, first_vote));
     }
 
-    if let Some(problem) = Problem::of_call(&first_vote) {
+    if let Some(problem) = Problem::from_failed_call(&first_vote) {
         return trial.inconclusive(problem.text, problem.rule);
     }
     let reason = format!(
@@ -222,7 +222,7 @@ fn inconclusive_if_unanswered(trial: &Trial, call: &RecordedCall) -> Result<(), 
     if call.returned_none() {
         return Ok(());
     }
-    if let Some(problem) = Problem::of_call(call) {
+    if let Some(problem) = Problem::from_failed_call(call) {
         return trial.inconclusive(problem.text, problem.rule);
     }
     if call.response.is_none() {
@@ -242,7 +242,7 @@ fn expect_no_double_vote(trial: &mut Trial) -> Result<(), CheckError> {
 pub fn wait_for_election(trial: &mut Trial, since: f64) -> Result<Option<RecordedCall>, CheckError> {
     let is_completed_request = |call: &RecordedCall| call.is_vote_request() && call.ended_at.is_some();
     let has_two_answers =
-        trial.wait_during_election(|trial| trial.calls_since(since, is_completed_request).len() >= 2)?;
+        trial.wait_with_election_limit(|trial| trial.calls_since(since, is_completed_request).len() >= 2)?;
     if !has_two_answers {
         return Ok(None);
     }
@@ -282,7 +282,7 @@ fn may_start_with_term(params: &[Value]) -> bool {
 ///
 /// To find out, this sends a vote request. The caller builds `result` beforehand, so that the request appears in
 /// neither its evidence nor its script.
-pub fn unless_custom_voting<T>(trial: &mut Trial, result: Result<T, CheckError>) -> Result<T, CheckError> {
+pub fn inconclusive_if_custom_voting<T>(trial: &mut Trial, result: Result<T, CheckError>) -> Result<T, CheckError> {
     if trial.exited_node().is_some() {
         return result;
     }

@@ -61,8 +61,8 @@ fn format_csv(rows: Vec<ResultRow>) -> String {
     let mut table = csv::format_row(&["name", "level", "moves", "fewest", "result"]);
     for ResultRow { name, level, score, result } in rows {
         let moves = number_cell(score.and_then(|score| score.moves_to_reach));
-        let fewest = number_cell(score.and_then(|score| score.min_moves));
-        table.push_str(&csv::format_row(&[name, level.to_string(), moves, fewest, result]));
+        let min_moves = number_cell(score.and_then(|score| score.min_moves));
+        table.push_str(&csv::format_row(&[name, level.to_string(), moves, min_moves, result]));
     }
     csv::with_bom_unless_ascii(table)
 }

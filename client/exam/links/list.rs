@@ -18,13 +18,13 @@ use super::lines::{Line, join_lines, non_empty_lines};
 use super::name::{abbreviate_name, choose_name, find_address};
 use super::redirect::unwrap_redirects;
 use super::scan::next_link;
-use super::table::{Column, Columns, find_header, is_part_of_row, join_row, mark_empty_cells};
+use super::table::{ColumnKind, Columns, find_header, is_part_of_row, join_row, mark_empty_cells};
 use super::wrapped::{join_soft_breaks, join_wrapped_redirect, join_wrapped_story};
 
 /// Each link gets a copy of its name, and one line may hold millions of links.
 pub const MAX_LINKS: usize = 100_000;
 
-pub struct List {
+pub struct SubmissionList {
     /// One for each link, and one for each name without a link.
     pub submissions: Vec<Submission>,
     /// The lines for standard error, about a skipped header and each link without a name.
@@ -55,7 +55,7 @@ struct Link {
 }
 
 /// Returns `None` if the text has more than [`MAX_LINKS`] links.
-pub fn parse_list(text: &str) -> Option<List> {
+pub fn parse_list(text: &str) -> Option<SubmissionList> {
     let lines = restore_lines(text);
 
     let mut warnings = String::new();
@@ -89,7 +89,7 @@ pub fn parse_list(text: &str) -> Option<List> {
             submissions.push(Submission { name: name.clone(), fragment: Some(fragment) });
         }
     }
-    Some(List { submissions, warnings })
+    Some(SubmissionList { submissions, warnings })
 }
 
 /// Returns the non-empty lines of the text. Each wrapped link or row is on one line, and each redirect is replaced by
@@ -163,10 +163,10 @@ fn parse_line(line: &Line, columns: &Columns) -> ParsedLine {
 
     let cells = |column| columns.cells_of(&line.text, column);
     let address = other_texts.iter().find_map(|text| find_address(text));
-    let id = address.or_else(|| cells(Column::Id).into_iter().next());
+    let id = address.or_else(|| cells(ColumnKind::Id).into_iter().next());
 
     let name_texts = columns.texts_around_link_cells(&line.text).unwrap_or_else(|| other_texts.clone());
-    let mut name = choose_name(&name_texts, &cells(Column::Name));
+    let mut name = choose_name(&name_texts, &cells(ColumnKind::Name));
     if name.is_empty() {
         name = id.clone().unwrap_or_default();
     }

@@ -11,7 +11,7 @@ const HEADINGS: [&str; 8] = ["link", "url", "solution", "submission", "id", "ema
 
 /// What a column says about the student.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Column {
+pub enum ColumnKind {
     Name,
     /// Tells two students of the same name apart.
     Id,
@@ -22,7 +22,7 @@ pub enum Column {
 #[derive(Default)]
 pub struct Columns {
     separator: char,
-    columns: Vec<Column>,
+    columns: Vec<ColumnKind>,
 }
 
 impl Columns {
@@ -42,7 +42,7 @@ impl Columns {
         }
 
         let has_link = |cell: &&str| next_link(cell).is_some();
-        let name_index = self.columns.iter().position(|column| *column == Column::Name)?;
+        let name_index = self.columns.iter().position(|column| *column == ColumnKind::Name)?;
         if has_link(&cells[name_index]) {
             return None;
         }
@@ -52,28 +52,28 @@ impl Columns {
     }
 
     /// Returns the row's cells in the columns of one kind, except for those that are empty or have a link.
-    pub fn cells_of(&self, row: &str, wanted: Column) -> Vec<String> {
+    pub fn cells_of(&self, row: &str, wanted: ColumnKind) -> Vec<String> {
         let cells = split_cells(row, self.separator).into_iter().zip(&self.columns);
         let wanted_cells = cells.filter(|(cell, column)| **column == wanted && next_link(cell).is_none());
         wanted_cells.map(|(cell, _)| extract_name(cell)).filter(|cell| !cell.is_empty()).collect()
     }
 }
 
-fn classify_heading(heading: &str) -> Column {
+fn classify_heading(heading: &str) -> ColumnKind {
     let heading = heading.to_lowercase();
     let words: Vec<&str> = heading.split(|c: char| !c.is_alphabetic()).filter(|word| !word.is_empty()).collect();
     let has_any = |wanted: &[&str]| words.iter().any(|word| wanted.contains(word));
 
     if has_any(&["file", "filename", "level", "group", "team", "submission"]) {
-        Column::Other
+        ColumnKind::Other
     } else if has_any(&["user", "username"]) {
-        Column::Id
+        ColumnKind::Id
     } else if words == ["student"] || words.iter().any(|word| word.ends_with("name")) {
-        Column::Name
+        ColumnKind::Name
     } else if has_any(&["id", "matrikelnummer"]) {
-        Column::Id
+        ColumnKind::Id
     } else {
-        Column::Other
+        ColumnKind::Other
     }
 }
 

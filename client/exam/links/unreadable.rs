@@ -18,13 +18,13 @@ use super::wrapped::join_soft_breaks;
 use crate::stories::link::{decode_escaped_bytes, decode_escapes};
 
 /// Quoted-printable for the `#` before a story, and for the `=` before the target of a redirect.
-const ENCODED_LINK_SIGNS: [&str; 5] = ["=23story", "=23lab+", "=23%23", "=3Dhttp", "=3Dfile"];
+const ENCODED_LINK_MARKERS: [&str; 5] = ["=23story", "=23lab+", "=23%23", "=3Dhttp", "=3Dfile"];
 /// The start of the path in each version of Proofpoint's format.
-const PROOFPOINT_SIGNS: [&str; 3] = ["/v1/url?u=", "/v2/url?", "/v3/__"];
+const PROOFPOINT_MARKERS: [&str; 3] = ["/v1/url?u=", "/v2/url?", "/v3/__"];
 
-const RAW_EMAIL: &str = "this looks like the raw source of an email (quoted-printable); \
+const RAW_EMAIL_EXPLANATION: &str = "this looks like the raw source of an email (quoted-printable); \
                          open the email in a mail program, and copy the name and the link from there";
-const PROOFPOINT: &str = "the mail filter Proofpoint has rewritten this link; \
+const PROOFPOINT_EXPLANATION: &str = "the mail filter Proofpoint has rewritten this link; \
                           open the link in a browser, and copy the address from there";
 
 pub struct UnreadableLine {
@@ -47,10 +47,10 @@ pub fn find_unreadable_lines(text: &str) -> Vec<UnreadableLine> {
 
         let next = lines.get(index + 1).map_or("", |next| &next.text);
         if is_raw_email(&line.text, next) {
-            unreadable.push(UnreadableLine { number: line.number, explanation: RAW_EMAIL });
+            unreadable.push(UnreadableLine { number: line.number, explanation: RAW_EMAIL_EXPLANATION });
             continues_reported_line = has_final_equals_sign;
-        } else if starts_in_line(has_proofpoint_link, &line.text, next) {
-            unreadable.push(UnreadableLine { number: line.number, explanation: PROOFPOINT });
+        } else if matches_in_line_or_across_break(has_proofpoint_link, &line.text, next) {
+            unreadable.push(UnreadableLine { number: line.number, explanation: PROOFPOINT_EXPLANATION });
         }
     }
     unreadable
@@ -64,21 +64,21 @@ fn lines_to_check(text: &str) -> Vec<Line> {
 
 fn is_raw_email(line: &str, next: &str) -> bool {
     let Some(content) = line.strip_suffix('=') else { return has_encoded_text(line) };
-    starts_in_line(has_encoded_text, line, next) || is_story_cut(content, next)
+    matches_in_line_or_across_break(has_encoded_text, line, next) || is_story_cut(content, next)
 }
 
-/// Returns true if `has_sign` finds something in `line`, or across the line break between `line` and `next`.
-fn starts_in_line(has_sign: fn(&str) -> bool, line: &str, next: &str) -> bool {
-    if has_sign(line) {
+/// Returns true if `has_marker` finds something in `line`, or across the line break between `line` and `next`.
+fn matches_in_line_or_across_break(has_marker: fn(&str) -> bool, line: &str, next: &str) -> bool {
+    if has_marker(line) {
         return true;
     }
 
     let without_soft_break = line.strip_suffix('=').unwrap_or(line);
-    has_sign(&format!("{without_soft_break}{next}")) && !has_sign(next)
+    has_marker(&format!("{without_soft_break}{next}")) && !has_marker(next)
 }
 
 fn has_encoded_text(text: &str) -> bool {
-    ENCODED_LINK_SIGNS.iter().any(|sign| text.contains(sign)) || text.split(' ').any(is_encoded_name)
+    ENCODED_LINK_MARKERS.iter().any(|sign| text.contains(sign)) || text.split(' ').any(is_encoded_name)
 }
 
 /// Only a name that is not ASCII needs encoding. So `J=C3=BCrgen` counts, but neither `id=41` nor `group=C1` does.
@@ -94,7 +94,7 @@ fn has_proofpoint_link(text: &str) -> bool {
     }
 
     let decoded = String::from_utf8_lossy(&bytes);
-    PROOFPOINT_SIGNS.iter().any(|sign| decoded.contains(sign))
+    PROOFPOINT_MARKERS.iter().any(|sign| decoded.contains(sign))
 }
 
 /// Returns true if the `=` after `content` may be a soft break in a story. The part before it can be a valid, shorter
@@ -149,7 +149,7 @@ mod tests {
             for name_length in 1..80 {
                 let line = format!("{} {link}", "ë".repeat(name_length));
                 let text = wrap(&line, |text| text.chars().count(), 75, "=");
-                assert!(matches!(problems_in_email(&text)[..], [(_, RAW_EMAIL)]), "{text}");
+                assert!(matches!(problems_in_email(&text)[..], [(_, RAW_EMAIL_EXPLANATION)]), "{text}");
             }
         }
     }
@@ -158,7 +158,7 @@ mod tests {
     fn soft_break_after_a_valid_shorter_story_is_found() {
         let link = solution_link("timer 1");
         for rest in ["..timer.2 Thanks", "..timer.2..typo", "..timer.2=", "Bob", "1042", ""] {
-            assert_eq!(problems(&format!("Zoë {link}=\n{rest}")), [(1, RAW_EMAIL)], "{rest}");
+            assert_eq!(problems(&format!("Zoë {link}=\n{rest}")), [(1, RAW_EMAIL_EXPLANATION)], "{rest}");
         }
     }
 
@@ -167,21 +167,21 @@ mod tests {
         let link = solution_link(BEST_MOVES).replace("timer.3", "t=\nim=\ner.3");
 
         assert_eq!(problems(&format!("Zoë {link}\nBob")), []);
-        assert_eq!(problems(&format!("Zo=EB {link}")), [(1, RAW_EMAIL)]);
-        assert_eq!(problems(&format!("Zoë Mül=\nler {link}")), [(2, RAW_EMAIL)]);
+        assert_eq!(problems(&format!("Zo=EB {link}")), [(1, RAW_EMAIL_EXPLANATION)]);
+        assert_eq!(problems(&format!("Zoë Mül=\nler {link}")), [(2, RAW_EMAIL_EXPLANATION)]);
     }
 
     #[test]
     fn soft_break_is_found_in_a_stored_link_with_a_long_address() {
         let link = format!("file:///{}/play.html#lab+3{}", "ë".repeat(160), ";timer+1".repeat(20));
         let text = wrap(&format!("Zoë {link}"), str::len, 75, "=");
-        assert!(matches!(problems(&text)[..], [(_, RAW_EMAIL)]), "{text}");
+        assert!(matches!(problems(&text)[..], [(_, RAW_EMAIL_EXPLANATION)]), "{text}");
     }
 
     #[test]
     fn first_line_of_a_link_is_found_without_the_rest() {
         let first_line = &solution_link(BEST_MOVES)[..75];
-        assert_eq!(problems(&format!("Zoë Müller {first_line}=")), [(1, RAW_EMAIL)]);
+        assert_eq!(problems(&format!("Zoë Müller {first_line}=")), [(1, RAW_EMAIL_EXPLANATION)]);
     }
 
     #[test]
@@ -192,7 +192,7 @@ mod tests {
             format!("Zoë {}", link.replace('#', "=23")),
             format!("Zoë {}", outlook_redirect(&link).replace('=', "=3D")),
         ] {
-            assert_eq!(problems(&line), [(1, RAW_EMAIL)], "{line}");
+            assert_eq!(problems(&line), [(1, RAW_EMAIL_EXPLANATION)], "{line}");
         }
     }
 
@@ -207,11 +207,14 @@ mod tests {
             "https://urldefense.com/v3/__https://filter.example/?url=http*3A*2F*2Fa*2F*23story.lab.3__;JSUlJSU!!ABC$",
         ] {
             for link in [link, &outlook_redirect(link), &outlook_redirect(&outlook_redirect(link))] {
-                assert_eq!(problems(&format!("Zoë {link}\n\nŽák,{link}")), [(1, PROOFPOINT), (3, PROOFPOINT)]);
+                assert_eq!(
+                    problems(&format!("Zoë {link}\n\nŽák,{link}")),
+                    [(1, PROOFPOINT_EXPLANATION), (3, PROOFPOINT_EXPLANATION)]
+                );
 
                 for name_length in 1..40 {
                     let text = wrap(&format!("{} {link}", "ë".repeat(name_length)), str::len, 76, "");
-                    assert!(matches!(problems(&text)[..], [(_, PROOFPOINT)]), "{text}");
+                    assert!(matches!(problems(&text)[..], [(_, PROOFPOINT_EXPLANATION)]), "{text}");
                 }
             }
         }

@@ -63,7 +63,7 @@ pub enum NodeState {
     Stopped,
     Starting,
     /// The node is listening. Contains the local port that stands in for port 1234, which the assignment requires.
-    Serving(u16),
+    Listening(u16),
     /// The node listens only on localhost, so other containers could not reach it.
     LocalhostOnly,
     /// The story has replaced the node with a stub that sends fixed replies.
@@ -88,7 +88,7 @@ pub enum RunEvent {
     /// A fault such as a pause or a cut link. It is unrelated to [`MethodResponse::Fault`], XML-RPC's error response.
     FaultInjected(NodeId, Fault),
     /// A node printed the traceback of an exception.
-    Raised(NodeId, PrintedException),
+    ExceptionPrinted(NodeId, PrintedException),
     /// A node printed a line that is not part of a traceback. Recorded only in virtual time.
     Printed(NodeId, String),
     /// A virtual-time node made no call for a long time. Contains the message to display.
@@ -245,7 +245,7 @@ impl History {
     /// the node is no longer listening.
     pub fn latest_leader_poll(&self, node: NodeId, now: f64) -> Option<&RecordedCall> {
         let started_at = *self.started_at.get(&node)?;
-        let Some(NodeState::Serving(_)) = self.nodes.get(&node) else { return None };
+        let Some(NodeState::Listening(_)) = self.nodes.get(&node) else { return None };
 
         let search_from = started_at.max(now - POLL_SEARCH_SECS);
         let newest_first = self.calls.iter().rev().take_while(|call| call.at > search_from);

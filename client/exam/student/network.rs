@@ -25,7 +25,7 @@ use crate::os::thread::start_thread;
 use crate::terminal::output::Failure;
 
 /// The port on which the assignment requires each node to listen.
-const LAB_PORT: &str = "1234";
+const REQUIRED_PORT: &str = "1234";
 /// Each time the nodes have sent this many more bytes of requests, the older half of the recorded calls is discarded.
 /// About twice this size may therefore be stored. Responses are not counted.
 const MAX_RECORDED_BYTES: usize = 16 * 1024 * 1024;
@@ -75,8 +75,8 @@ impl Network {
         }
     }
 
-    pub fn is_serving(&self, node: NodeId) -> bool {
-        matches!(self.history().nodes.get(&node), Some(NodeState::Serving(_)))
+    pub fn is_listening(&self, node: NodeId) -> bool {
+        matches!(self.history().nodes.get(&node), Some(NodeState::Listening(_)))
     }
 
     pub fn is_running(&self, node: NodeId) -> bool {
@@ -90,7 +90,7 @@ impl Network {
             history.thread_died_at.insert(node, now);
         }
         if history.events.len() < MAX_PENDING_EVENTS {
-            history.events.push((now, RunEvent::Raised(node, exception)));
+            history.events.push((now, RunEvent::ExceptionPrinted(node, exception)));
         }
     }
 
@@ -127,16 +127,16 @@ impl Network {
         let response = match words[..] {
             ["hello", sender] => return self.watch_process(parse_node(sender), stream),
             ["call", sender, target, requested_port, source_port] => {
-                if requested_port == LAB_PORT {
-                    self.resolve_lab_port(parse_node(sender), parse_node(target), parse_port(source_port))
+                if requested_port == REQUIRED_PORT {
+                    self.resolve_required_port(parse_node(sender), parse_node(target), parse_port(source_port))
                 } else {
                     self.resolve_other_port(parse_node(sender), parse_node(target), requested_port)
                 }
             }
             ["serve", sender, requested_port, actual_port, scope] => {
                 let node = parse_node(sender);
-                if requested_port == LAB_PORT {
-                    self.record_serving(node, parse_port(actual_port), scope);
+                if requested_port == REQUIRED_PORT {
+                    self.record_listening(node, parse_port(actual_port), scope);
                 } else {
                     self.history().other_ports.insert((node, requested_port.to_string()), parse_port(actual_port));
                 }
@@ -152,9 +152,9 @@ impl Network {
         write!(&stream, "{response}")
     }
 
-    /// Handles a call to [`LAB_PORT`]. Returns the port of the relay, or the reason why the call fails. The relay will
+    /// Handles a call to [`REQUIRED_PORT`]. Returns the port of the relay, or the reason why the call fails. The relay will
     /// recognise the connection by its `source_port`.
-    fn resolve_lab_port(&self, sender: NodeId, target: NodeId, source_port: u16) -> String {
+    fn resolve_required_port(&self, sender: NodeId, target: NodeId, source_port: u16) -> String {
         if let Err(reason) = self.check_reachable(sender, target) {
             return reason.to_string();
         }
@@ -171,7 +171,7 @@ impl Network {
         let is_cut = history.link_faults.get(&(sender, target)) == Some(&LinkFault::Cut);
         let target_state = if is_cut { None } else { history.nodes.get(&target) };
         match target_state {
-            Some(NodeState::Serving(_)) => Ok(()),
+            Some(NodeState::Listening(_)) => Ok(()),
             Some(NodeState::Starting | NodeState::LocalhostOnly) => Err("refused"),
             Some(NodeState::Stopped | NodeState::Stub(_)) | None => {
                 history.failed_lookup_times.push(self.clock.now());
@@ -180,12 +180,12 @@ impl Network {
         }
     }
 
-    /// Handles a call to a port other than [`LAB_PORT`]. Returns the port on which `target` actually listens, or
+    /// Handles a call to a port other than [`REQUIRED_PORT`]. Returns the port on which `target` actually listens, or
     /// `refused`. The caller connects directly to the returned port, so the relay does not record the call.
     fn resolve_other_port(&self, sender: NodeId, target: NodeId, port: &str) -> String {
         let mut history = self.history();
         let Some(actual_port) = find_actual_port(&history, target, port) else {
-            let warning = format!("{sender} calls port {port}; the assignment requires {LAB_PORT}");
+            let warning = format!("{sender} calls port {port}; the assignment requires {REQUIRED_PORT}");
             history.wrong_port_warning.get_or_insert(warning);
             return "refused".to_string();
         };
@@ -197,9 +197,9 @@ impl Network {
         actual_port.to_string()
     }
 
-    /// Records that the node has opened [`LAB_PORT`]. If `scope` is `all`, other nodes can reach it on `actual_port`.
+    /// Records that the node has opened [`REQUIRED_PORT`]. If `scope` is `all`, other nodes can reach it on `actual_port`.
     /// If it is `own`, this socket listens only on localhost.
-    fn record_serving(&self, node: NodeId, actual_port: u16, scope: &str) {
+    fn record_listening(&self, node: NodeId, actual_port: u16, scope: &str) {
         let mut history = self.history();
         let Some(state) = history.nodes.get_mut(&node) else { return };
         // The user may have stopped the node while its report was on the way.
@@ -208,8 +208,8 @@ impl Network {
         }
 
         if scope == "all" {
-            *state = NodeState::Serving(actual_port);
-        } else if !matches!(state, NodeState::Serving(_)) {
+            *state = NodeState::Listening(actual_port);
+        } else if !matches!(state, NodeState::Listening(_)) {
             *state = NodeState::LocalhostOnly;
         }
     }
@@ -318,7 +318,7 @@ impl Network {
     /// Sends a request to a node on a new connection, and reads the response.
     fn forward(&self, to: NodeId, bytes: &[u8], timeout: Option<Duration>) -> io::Result<HttpMessage> {
         let node = self.history().nodes.get(&to).copied();
-        let Some(NodeState::Serving(port)) = node else { return Err(io::ErrorKind::ConnectionRefused.into()) };
+        let Some(NodeState::Listening(port)) = node else { return Err(io::ErrorKind::ConnectionRefused.into()) };
 
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         socket::set_read_timeout(&stream, timeout);
@@ -419,7 +419,7 @@ mod tests {
         let network = Network::open().unwrap();
         network.history().nodes.insert(NodeId(2), NodeState::Starting);
         network.stop(NodeId(2));
-        network.record_serving(NodeId(2), 49152, "all");
+        network.record_listening(NodeId(2), 49152, "all");
         network.shut_down();
         assert!(!network.is_running(NodeId(2)));
     }

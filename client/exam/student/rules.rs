@@ -385,7 +385,7 @@ impl History {
         let may_be_in_flight = now <= replied_at + DELIVERY_MARGIN;
         // The calls for two appends of the same string would be indistinguishable.
         let is_repeated = earlier_appends.iter().any(|call| call.contains_text(text));
-        let was_quiet = self.was_quiet_before(append, earlier_appends);
+        let was_quiet = self.is_append_undisturbed(append, earlier_appends);
         if may_be_in_flight || is_repeated || !was_quiet || !self.can_track_string(append, text) {
             return None;
         }
@@ -405,7 +405,7 @@ impl History {
     /// Returns true if nothing can have interfered with `append`. From one heartbeat interval before it until now,
     /// there must be no node start, node stop or injected fault. The previous append must have ended before that time,
     /// and no older link fault may still be in effect.
-    fn was_quiet_before(&self, append: &RecordedCall, earlier_appends: &[&RecordedCall]) -> bool {
+    fn is_append_undisturbed(&self, append: &RecordedCall, earlier_appends: &[&RecordedCall]) -> bool {
         let quiet_since = append.at - MAX_HEARTBEAT_INTERVAL;
         let has_previous_ended = earlier_appends.last().is_none_or(|previous| previous.ended_before(quiet_since));
         has_previous_ended && self.last_disruption_at < quiet_since && self.link_faults.is_empty()

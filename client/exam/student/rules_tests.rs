@@ -52,7 +52,7 @@ fn record_line(history: &mut History, line: &str) -> f64 {
             let node = parse_node(node);
             history.started_at.insert(node, at);
             // The port number does not matter.
-            history.nodes.insert(node, NodeState::Serving(1));
+            history.nodes.insert(node, NodeState::Listening(1));
             history.record_disruption(at, RunEvent::Started(node));
         }
         ["pause", node, seconds] => {

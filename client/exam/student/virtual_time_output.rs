@@ -76,7 +76,7 @@ impl VirtualTimeOutput {
             LineKind::Text => Some(RunEvent::Printed(self.node, text)),
             LineKind::Exception(exception) => {
                 self.last_exception = Some(exception.text.clone());
-                Some(RunEvent::Raised(self.node, exception))
+                Some(RunEvent::ExceptionPrinted(self.node, exception))
             }
             LineKind::Header | LineKind::StudentFrame | LineKind::LibraryFrame => None,
         }

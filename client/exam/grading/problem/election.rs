@@ -6,7 +6,7 @@
 use raft_lab::types::NodeId;
 
 use super::description::Problem;
-use super::heartbeats::{RULE_STABLE_LEADER, RULE_WIN_FIRST};
+use super::heartbeats::{RULE_ONLY_WINNER_LEADS, RULE_STABLE_LEADER};
 use super::run::{GRACE_PERIOD, Run};
 use crate::exam::student::ALL_NODES;
 use crate::exam::student::history::{Caller, NodeState, RUN_START, RecordedCall};
@@ -15,12 +15,12 @@ use crate::exam::student::history::{Caller, NodeState, RUN_START, RecordedCall};
 /// an election can reach, and works backwards.
 pub fn find_problem(run: &Run) -> Option<Problem> {
     // The exam cannot interpret calls that differ from those of the assignment.
-    if run.history.peer_calls(run.since..).any(RecordedCall::is_custom) {
+    if run.history.peer_calls(run.last_disruption_at..).any(RecordedCall::is_custom) {
         return None;
     }
 
     // A node acts as the leader: it sends heartbeats.
-    if let Some(heartbeat) = run.history.peer_calls(run.since..).find(|call| call.is_leader_only_call()) {
+    if let Some(heartbeat) = run.history.peer_calls(run.last_disruption_at..).find(|call| call.is_leader_only_call()) {
         return heartbeat_without_leadership(run, heartbeat);
     }
     // A candidate has got a vote.
@@ -58,7 +58,7 @@ fn vote_without_leadership(run: &Run, vote: &RecordedCall) -> Option<Problem> {
     let is_refusal = |call: &RecordedCall| call.to == candidate && call.is_vote_request() && !call.returned_truthy();
     let problem = if let Some(own_refusal) = run.evidence_of_call_to_itself(is_refusal) {
         Problem::new(RULE_COUNT_OWN_VOTE, format!("{text}; it also asks itself, and refuses"), [own_refusal, vote_line])
-    } else if run.history.has_called_stopped_node_since(run.since) {
+    } else if run.history.has_called_stopped_node_since(run.last_disruption_at) {
         Problem::new(RULE_ONE_VOTER_SUFFICES, text, [vote_line])
     } else {
         Problem::new(RULE_BECOME_LEADER, text, [vote_line])
@@ -84,7 +84,7 @@ fn deserves_vote(run: &Run, request: &RecordedCall) -> bool {
 fn missing_vote_request(run: &Run) -> Option<Problem> {
     // A check waits at least 30 s for a leader (`LEADER_WAIT_SECS`). The second half of that wait lasts at least 15 s,
     // and the assignment's election timeout at most 10 s. So a working timer fires in the second half.
-    let second_half_start = f64::midpoint(run.since, run.now);
+    let second_half_start = f64::midpoint(run.last_disruption_at, run.now);
     let last_request = run.history.peer_calls(RUN_START..).filter(|call| call.is_vote_request()).last();
     let is_still_requesting = last_request.is_some_and(|request| request.at >= second_half_start);
     if is_still_requesting {
@@ -102,7 +102,7 @@ fn missing_vote_request(run: &Run) -> Option<Problem> {
         (RULE_RETRY_ELECTION, "no vote request reaches a running node")
     } else {
         // A node that claims to lead has no reason to start an election.
-        let rule = if run.has_had_leader() { RULE_WIN_FIRST } else { RULE_START_ELECTION };
+        let rule = if run.has_had_leader() { RULE_ONLY_WINNER_LEADS } else { RULE_START_ELECTION };
         (rule, "no vote request reaches another node")
     };
     let evidence = last_request.map(|call| call.evidence_line_with_remark("the last request"));

@@ -13,7 +13,7 @@ use crate::exam::student::history::{NodeState, RUN_START, RecordedCall};
 // Each rule has two lines: a requirement of the assignment, and a hint in the form of a question.
 const RULE_SEND_HEARTBEATS: &str = "The leader calls heartbeat() of both followers every 2 s.
   What starts the heartbeats when a node wins, and what repeats them? Does an `except` hide an error, or skip a node?";
-pub const RULE_WIN_FIRST: &str = "Only the winner of an election leads.
+pub const RULE_ONLY_WINNER_LEADS: &str = "Only the winner of an election leads.
   Does each node start as a follower? Does is_leader() return the real state?";
 const RULE_RESET_TIMER: &str = "A follower starts an election only after 6 to 10 s without a heartbeat.
   Does heartbeat() reset the election timer, and does the timer's thread see that?";
@@ -98,7 +98,7 @@ fn missing_heartbeat(run: &Run, follower: NodeId, at: f64, limit: f64) -> Option
     evidence.push(earlier_poll.evidence_line());
 
     let has_held_election = run.history.peer_calls(RUN_START..).any(RecordedCall::is_vote_request);
-    let rule = if has_held_election { RULE_SEND_HEARTBEATS } else { RULE_WIN_FIRST };
+    let rule = if has_held_election { RULE_SEND_HEARTBEATS } else { RULE_ONLY_WINNER_LEADS };
     Some(Problem::new(rule, text, evidence).attributed_to(leader).with_reason_for_missing_call(run))
 }
 

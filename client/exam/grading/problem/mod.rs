@@ -32,7 +32,8 @@ pub use replication::RULE_ONE_FOLLOWER_SUFFICES;
 impl Problem {
     /// Returns the first problem of the run so far, if there is one.
     pub fn find(world: &World) -> Option<Problem> {
-        let run = Run { history: &world.history, since: world.history.last_disruption_at, now: world.now() };
+        let run =
+            Run { history: &world.history, last_disruption_at: world.history.last_disruption_at, now: world.now() };
         if let Some(problem) = nodes::find_problem(&run) {
             return Some(problem);
         }
@@ -49,7 +50,7 @@ impl Problem {
     }
 
     /// Returns the problem of a call that was answered with an error, or `None` for any other call.
-    pub fn of_call(call: &RecordedCall) -> Option<Problem> {
+    pub fn from_failed_call(call: &RecordedCall) -> Option<Problem> {
         let text = call.exception_message()?;
         let (rule, detail) = match call.exception_summary() {
             Some(summary) => (reasons::rule_for_exception(&summary), summary),

@@ -48,7 +48,7 @@ fn find_failed_call(run: &Run) -> Option<Problem> {
     // A failed vote request only denies a vote, so it does no harm once there is a leader.
     let is_harmless = |call: &RecordedCall| has_recent_leader && call.is_vote_request();
 
-    run.history.calls.iter().filter(|call| is_relevant(call) && !is_harmless(call)).find_map(Problem::of_call)
+    run.history.calls.iter().filter(|call| is_relevant(call) && !is_harmless(call)).find_map(Problem::from_failed_call)
 }
 
 /// Finds a call between running nodes that got no answer for at least [`MIN_ELECTION_TIMEOUT`]. This is checked before
@@ -56,7 +56,7 @@ fn find_failed_call(run: &Run) -> Option<Problem> {
 fn find_unanswered_call(run: &Run) -> Option<Problem> {
     let slow_calls: Vec<&RecordedCall> = run.history.calls.iter().filter(|call| is_slow(run, call)).collect();
     let waited_until = |call: &RecordedCall| call.at + waiting_time(run, call);
-    let recent_call = slow_calls.iter().find(|call| waited_until(call) >= run.since)?;
+    let recent_call = slow_calls.iter().find(|call| waited_until(call) >= run.last_disruption_at)?;
 
     let caller = recent_call.calling_node()?;
     let callee = recent_call.to;

@@ -57,7 +57,7 @@ fn describe_wrong_address(run: &Run) -> Option<String> {
     if let Some(UnknownHostLookup { at, node, host }) = &history.unknown_host {
         // An unknown host is harmless if the node has stopped, or if it reaches the others too. For example, a loop
         // over `range(4)` calls node_0, and then the real nodes.
-        let is_serving = matches!(history.nodes.get(node), Some(NodeState::Serving(_)));
+        let is_serving = matches!(history.nodes.get(node), Some(NodeState::Listening(_)));
         let reaches_others = history.peer_calls((at - SAME_LOOP_WINDOW)..).any(|call| call.from == Caller::Node(*node));
         if is_serving && !reaches_others {
             return Some(format!("{node} looks for the unknown host {host}"));

@@ -19,7 +19,7 @@ const RULE_ACCEPT_STRING: &str = "A follower accepts the leader's string, and re
   When does heartbeat() return False, and does it wait for a lock?";
 
 pub fn find_problem(run: &Run) -> Option<Problem> {
-    if let Some(problem) = run.recent_client_calls().find_map(Problem::of_call) {
+    if let Some(problem) = run.recent_client_calls().find_map(Problem::from_failed_call) {
         return Some(problem);
     }
 

@@ -1,7 +1,7 @@
 //! Queries about a run of a student's nodes. The modules that search for a problem share them.
 //!
 //! The exam learns who leads from *polls*, regular calls of each node's `is_leader()`. A step of the protocol that once
-//! worked may break when a node stops, so most queries concern only *recent* calls, those at or after [`Run::since`].
+//! worked may break when a node stops, so most queries concern only *recent* calls, those at or after [`Run::last_disruption_at`].
 //! Times are in seconds since the start of the run.
 
 use raft_lab::types::NodeId;
@@ -20,7 +20,7 @@ pub const GRACE_PERIOD: f64 = 3.0;
 pub struct Run<'a> {
     pub history: &'a History,
     /// The time of the last node start, node stop or injected fault.
-    pub since: f64,
+    pub last_disruption_at: f64,
     pub now: f64,
 }
 
@@ -29,7 +29,7 @@ impl Run<'_> {
     /// second condition excludes a program whose `is_leader()` returns True from the start, and that calls nobody.
     pub fn has_recent_leader(&self) -> bool {
         let has_claimed_leadership =
-            self.history.calls.iter().any(|call| call.at >= self.since && call.is_poll_returning_true());
+            self.history.calls.iter().any(|call| call.at >= self.last_disruption_at && call.is_poll_returning_true());
         has_claimed_leadership && self.history.peer_calls(RUN_START..).next().is_some()
     }
 
@@ -53,7 +53,7 @@ impl Run<'_> {
 
     /// Returns the last recent poll that returned True, if it was at most [`POLL_INTERVAL`] before the time `at`.
     pub fn poll_showing_leader(&self, at: f64) -> Option<&RecordedCall> {
-        let earliest_time = self.since.max(at - POLL_INTERVAL);
+        let earliest_time = self.last_disruption_at.max(at - POLL_INTERVAL);
         // The calls are sorted by start time.
         let end_index = self.history.calls.partition_point(|call| call.at < at);
         let newest_first = self.history.calls[..end_index].iter().rev();
@@ -61,11 +61,11 @@ impl Run<'_> {
     }
 
     pub fn recent_vote_requests(&self) -> impl Iterator<Item = &RecordedCall> {
-        self.history.peer_calls(self.since..).filter(|call| call.is_vote_request())
+        self.history.peer_calls(self.last_disruption_at..).filter(|call| call.is_vote_request())
     }
 
     pub fn recent_client_calls(&self) -> impl Iterator<Item = &RecordedCall> {
-        self.history.calls.iter().filter(|call| call.from == Caller::Client && call.at >= self.since)
+        self.history.calls.iter().filter(|call| call.from == Caller::Client && call.at >= self.last_disruption_at)
     }
 
     /// Among the calls that satisfy `predicate`, finds the first in which a node calls itself.

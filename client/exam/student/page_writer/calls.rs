@@ -51,8 +51,8 @@ impl PageWriter {
         let LineRef { at, text, .. } = call.response_line();
         let has_raised_exception = call.exception_message().is_some();
         if has_raised_exception {
-            if !self.is_repeat(at, call.to, RepeatKind::FaultResponse, &text) {
-                self.remember_shown(at, call.to, RepeatKind::FaultResponse, &text);
+            if !self.is_repeat(at, call.to, RepeatKind::ErrorResponse, &text) {
+                self.remember_shown(at, call.to, RepeatKind::ErrorResponse, &text);
                 self.push_response_line(call);
             }
         } else if call.is_leader_poll() {

@@ -64,7 +64,7 @@ pub struct PageWriter {
 enum RepeatKind {
     Call,
     /// An exception that was returned to the caller as an XML-RPC error. This is not an injected [`Fault`].
-    FaultResponse,
+    ErrorResponse,
     /// An exception in a node's output.
     PrintedException,
 }
@@ -115,7 +115,7 @@ impl PageWriter {
                     let error = note::process_exit_error("has exited");
                     self.lines.push(note::node_disconnected(self.line_time(at, node), node, &error));
                 }
-                RunEvent::Raised(node, exception) => self.push_exception_line(at, node, &exception.text),
+                RunEvent::ExceptionPrinted(node, exception) => self.push_exception_line(at, node, &exception.text),
                 RunEvent::FaultInjected(node, fault) => self.push_fault_line(at, node, &fault),
             }
         }

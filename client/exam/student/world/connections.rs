@@ -31,12 +31,12 @@ pub enum Side {
 
 /// Returns the number by which the caller's process refers to its end of the connection. It is even, and the number of
 /// the callee's end is odd.
-pub fn caller_end(connection_id: u64) -> u64 {
+pub fn caller_endpoint_number(connection_id: u64) -> u64 {
     2 * connection_id
 }
 
 /// Returns the number by which the callee's process refers to its end of the connection.
-pub fn callee_end(connection_id: u64) -> u64 {
+pub fn callee_endpoint_number(connection_id: u64) -> u64 {
     2 * connection_id + 1
 }
 
@@ -48,7 +48,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// The inverse of [`caller_end`] and [`callee_end`].
+    /// The inverse of [`caller_endpoint_number`] and [`callee_endpoint_number`].
     pub fn from_number(number: u64) -> Endpoint {
         let side = if number.is_multiple_of(2) { Side::Caller } else { Side::Callee };
         Endpoint { connection_id: number / 2, side }
@@ -171,11 +171,11 @@ pub struct InFlightMessage {
     pub to: NodeId,
     pub kind: MessageKind,
     /// The sequence number of the call's [`RecordedCall`](crate::exam::student::history::RecordedCall) in the history.
-    pub call: usize,
+    pub call_number: usize,
     /// When the message arrives, in 10 ms rounds since the start, unless a command delivers or drops it earlier.
     pub arrival_round: u64,
     /// The ID of the connection, or [`NO_CONNECTION`] for a datagram.
-    pub connection: u64,
+    pub connection_id: u64,
     pub bytes: Vec<u8>,
 }
 
@@ -185,11 +185,11 @@ impl InFlightMessage {
         from: NodeId,
         to: NodeId,
         kind: MessageKind,
-        call: usize,
-        connection: u64,
+        call_number: usize,
+        connection_id: u64,
         bytes: Vec<u8>,
     ) -> InFlightMessage {
-        InFlightMessage { id: 0, from, to, kind, call, arrival_round: 0, connection, bytes }
+        InFlightMessage { id: 0, from, to, kind, call_number, arrival_round: 0, connection_id, bytes }
     }
 }
 

@@ -109,7 +109,7 @@ pub enum ProcessMessage {
     /// The result of searching the process's memory and files for a string.
     SearchResult(bool),
     /// The result of searching the process's memory for lists with two strings.
-    Lists(StoredLists),
+    ListSearchResult(StoredLists),
     /// The student's file imported this module, which is not in Python's standard library.
     Imported(String),
     /// The process has started a child process with this ID.
@@ -220,11 +220,13 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
         ["accepts"] => ProcessMessage::Accepted,
         ["connects", endpoint] => ProcessMessage::Connected(parse_endpoint(endpoint)?),
         ["has", found] => ProcessMessage::SearchResult(found == "1"),
-        ["lists", has_both_elsewhere, has_numbers_elsewhere, ref lists @ ..] => ProcessMessage::Lists(StoredLists {
-            lists: lists.iter().map(|word| StoredList::parse(word)).collect(),
-            has_both_elsewhere: has_both_elsewhere == "1",
-            has_numbers_elsewhere: has_numbers_elsewhere == "1",
-        }),
+        ["lists", has_both_elsewhere, has_numbers_elsewhere, ref lists @ ..] => {
+            ProcessMessage::ListSearchResult(StoredLists {
+                lists: lists.iter().map(|word| StoredList::parse(word)).collect(),
+                has_both_elsewhere: has_both_elsewhere == "1",
+                has_numbers_elsewhere: has_numbers_elsewhere == "1",
+            })
+        }
         ["imports", module] => ProcessMessage::Imported(module.to_string()),
         ["sent", endpoint, at, _length] => {
             ProcessMessage::Sent { endpoint: parse_endpoint(endpoint)?, at: at.parse().ok()?, data }

@@ -8,7 +8,9 @@ use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::play::{Direction, StubBehaviour};
 use raft_lab::types::NodeId;
 
-use super::connections::{DatagramPorts, InFlightMessage, MessageKind, Port, callee_end, caller_end};
+use super::connections::{
+    DatagramPorts, InFlightMessage, MessageKind, Port, callee_endpoint_number, caller_endpoint_number,
+};
 use super::{StoryError, World};
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 use crate::exam::student::http_message::HttpMessage;
@@ -44,7 +46,7 @@ impl World {
     }
 
     fn deliver_call(&mut self, message: &InFlightMessage) -> Result<(), StoryError> {
-        let InFlightMessage { connection: connection_id, to: callee, call: call_number, .. } = *message;
+        let InFlightMessage { connection_id, to: callee, call_number, .. } = *message;
         if let Some(NodeState::Stub(behaviour)) = self.history.nodes.get(&callee).copied() {
             return self.send_stub_response(message, behaviour);
         }
@@ -62,7 +64,7 @@ impl World {
         let Some(connection) = self.connections.get_mut(&connection_id) else { return Ok(()) };
         connection.pending_calls.push_back(call_number);
         let has_caller_closed = connection.has_caller_closed();
-        self.enqueue_received_data(message, callee_pid, callee_end(connection_id));
+        self.enqueue_received_data(message, callee_pid, callee_endpoint_number(connection_id));
 
         // If the caller has closed its end, the callee learns of the close only after the caller's last message.
         if has_caller_closed && !self.has_in_flight(connection_id, callee) {
@@ -72,12 +74,12 @@ impl World {
     }
 
     fn deliver_to_caller(&mut self, message: &InFlightMessage) {
-        let InFlightMessage { connection: connection_id, to: caller, .. } = *message;
+        let InFlightMessage { connection_id, to: caller, .. } = *message;
         let Some(connection) = self.connections.get(&connection_id) else { return };
         let Some(caller_pid) = connection.caller_pid else { return };
         let has_callee_closed = connection.has_callee_closed();
 
-        self.enqueue_received_data(message, caller_pid, caller_end(connection_id));
+        self.enqueue_received_data(message, caller_pid, caller_endpoint_number(connection_id));
 
         let is_final_response = message.kind == MessageKind::Response { keep_alive: false };
         let is_last_before_close = has_callee_closed && !self.has_in_flight(connection_id, caller);
@@ -107,7 +109,7 @@ impl World {
 
     /// Replies on behalf of a stub, which is a fake node with fixed replies.
     fn send_stub_response(&mut self, message: &InFlightMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
-        let Some(recorded_call) = self.history.call_mut(message.call) else { return Ok(()) };
+        let Some(recorded_call) = self.history.call_mut(message.call_number) else { return Ok(()) };
         // A log entry is a non-empty string.
         let carries_entry = recorded_call.any_string_matches(&|text| !text.is_empty());
         let answer = match recorded_call.request.method.as_str() {
@@ -123,7 +125,14 @@ impl World {
         self.record_receiver_response(message, Some(response));
 
         let kind = MessageKind::Response { keep_alive: false };
-        self.send(InFlightMessage::new(message.to, message.from, kind, message.call, message.connection, reply.bytes))
+        self.send(InFlightMessage::new(
+            message.to,
+            message.from,
+            kind,
+            message.call_number,
+            message.connection_id,
+            reply.bytes,
+        ))
     }
 
     /// Ends the call of a message that gets no response. The history shows True in place of one.
@@ -135,12 +144,12 @@ impl World {
     fn record_receiver_response(&mut self, message: &InFlightMessage, response: Option<MethodResponse>) {
         let local_time = self.local_time(message.to);
         let at = self.allocate_node_event_time(local_time);
-        self.record_call_end(at, message.call, response);
+        self.record_call_end(at, message.call_number, response);
     }
 
     /// Returns true if a message to node `to` is in flight on the connection.
     fn has_in_flight(&self, connection_id: u64, to: NodeId) -> bool {
-        self.in_flight.iter().any(|message| message.connection == connection_id && message.to == to)
+        self.in_flight.iter().any(|message| message.connection_id == connection_id && message.to == to)
     }
 
     /// Drops the message, and removes its connection. The caller gets an immediate timeout, the command `lose`.
@@ -148,16 +157,16 @@ impl World {
         let at = self.allocate_event_time();
         match message.kind {
             // The callee's response stays in the history, although the caller never receives it.
-            MessageKind::Response { .. } => self.history.events.push((at, RunEvent::ResponseLost(message.call))),
-            _ => self.record_no_response(message.call),
+            MessageKind::Response { .. } => self.history.events.push((at, RunEvent::ResponseLost(message.call_number))),
+            _ => self.record_no_response(message.call_number),
         }
 
-        self.notify_callee_of_close(message.connection);
-        let Some(connection) = self.connections.remove(&message.connection) else { return };
+        self.notify_callee_of_close(message.connection_id);
+        let Some(connection) = self.connections.remove(&message.connection_id) else { return };
         if let Caller::Node(caller) = connection.from
             && let Some(pid) = connection.caller_pid
         {
-            self.enqueue_line(caller, pid, &format!("lose {}", caller_end(message.connection)));
+            self.enqueue_line(caller, pid, &format!("lose {}", caller_endpoint_number(message.connection_id)));
         }
     }
 
@@ -191,8 +200,9 @@ impl World {
     /// requests. The result uses the syntax of stories, in which `1->3.2` is the second message from node_1 to node_3.
     pub fn first_non_vote_message(&self) -> Option<String> {
         let calls = &self.history.calls;
-        let is_vote_request =
-            |message: &InFlightMessage| message.kind == MessageKind::Call && calls[message.call].is_vote_request();
+        let is_vote_request = |message: &InFlightMessage| {
+            message.kind == MessageKind::Call && calls[message.call_number].is_vote_request()
+        };
         let index = self.in_flight.iter().position(|message| !is_vote_request(message))?;
 
         let InFlightMessage { from, to, .. } = self.in_flight[index];

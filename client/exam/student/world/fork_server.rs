@@ -105,7 +105,7 @@ impl ForkServer {
     }
 
     /// Terminates a node and all its child processes.
-    pub fn end_node(&mut self, pid: u32) {
+    pub fn kill_node(&mut self, pid: u32) {
         // An error means that the fork server has exited, which also terminates all nodes.
         let _ = self.send(&format!("end\t{pid}\n"));
     }

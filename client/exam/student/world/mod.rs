@@ -218,7 +218,7 @@ impl World {
     pub fn clear(&mut self) {
         for node in self.nodes.values() {
             if let Some(main_process) = node.main_process() {
-                self.fork_server.end_node(main_process.pid);
+                self.fork_server.kill_node(main_process.pid);
             }
         }
         let _ = files::remove_dir_all(&self.story_dir());
@@ -333,7 +333,7 @@ impl World {
 
     fn record_output_event(&mut self, printed_at: LocalTime, event: RunEvent) {
         let at = self.record(printed_at, event.clone());
-        if let RunEvent::Raised(_, exception) = event {
+        if let RunEvent::ExceptionPrinted(_, exception) = event {
             self.history.record_exception(printed_at.node, at, exception);
         }
     }

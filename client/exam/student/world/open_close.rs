@@ -7,7 +7,9 @@
 use raft_lab::types::NodeId;
 
 use super::World;
-use super::connections::{MessageKind, Port, REQUIRED_PORT, Side, SimulatedConnection, callee_end, caller_end};
+use super::connections::{
+    MessageKind, Port, REQUIRED_PORT, Side, SimulatedConnection, callee_endpoint_number, caller_endpoint_number,
+};
 use crate::exam::student::history::{Caller, NodeState, RunEvent};
 
 /// The outcome of a node's attempt to reach another node.
@@ -28,7 +30,7 @@ impl ConnectOutcome {
             ConnectOutcome::UnknownName => "gone".to_string(),
             ConnectOutcome::KnownName => "there".to_string(),
             ConnectOutcome::Refused => "refused".to_string(),
-            ConnectOutcome::Connected { connection_id } => format!("there {}", caller_end(*connection_id)),
+            ConnectOutcome::Connected { connection_id } => format!("there {}", caller_endpoint_number(*connection_id)),
         }
     }
 }
@@ -104,7 +106,7 @@ impl World {
 
         // Tell the process who has connected to which port. Node number 0 stands for the client or the autograder.
         let caller_number = if let Caller::Node(NodeId(number)) = from { number } else { 0 };
-        self.enqueue_line(to, pid, &format!("come {} {caller_number} {port}", callee_end(connection_id)));
+        self.enqueue_line(to, pid, &format!("come {} {caller_number} {port}", callee_endpoint_number(connection_id)));
         Some(pid)
     }
 
@@ -112,7 +114,7 @@ impl World {
     /// a message is still in flight (sent, but not yet delivered), `delivery.rs` notifies the other end later.
     pub fn on_close(&mut self, connection_id: u64, closed_by: Side) {
         let Some(connection) = self.connections.get_mut(&connection_id) else { return };
-        let is_drained = !self.in_flight.iter().any(|message| message.connection == connection_id);
+        let is_drained = !self.in_flight.iter().any(|message| message.connection_id == connection_id);
         let are_both_ends_closed = connection.has_caller_closed() && connection.has_callee_closed();
 
         match closed_by {
@@ -146,8 +148,8 @@ impl World {
             self.history.events.push((at, RunEvent::ResponseLost(*call_number)));
         }
         for message in &self.in_flight {
-            if message.connection == connection_id && message.kind == MessageKind::Call {
-                self.history.events.push((at, RunEvent::ResponseLost(message.call)));
+            if message.connection_id == connection_id && message.kind == MessageKind::Call {
+                self.history.events.push((at, RunEvent::ResponseLost(message.call_number)));
             }
         }
     }
@@ -175,7 +177,7 @@ impl World {
             && let Caller::Node(caller) = connection.from
             && let Some(pid) = connection.caller_pid
         {
-            self.enqueue_line(caller, pid, &format!("close {}", caller_end(connection_id)));
+            self.enqueue_line(caller, pid, &format!("close {}", caller_endpoint_number(connection_id)));
         }
     }
 
@@ -183,7 +185,7 @@ impl World {
         if let Some(connection) = self.connections.get(&connection_id)
             && let Some(pid) = connection.callee_pid
         {
-            self.enqueue_line(connection.to, pid, &format!("close {}", callee_end(connection_id)));
+            self.enqueue_line(connection.to, pid, &format!("close {}", callee_endpoint_number(connection_id)));
         }
     }
 }

@@ -234,7 +234,7 @@ impl StudentPlayer {
 
 /// Returns the text that is shown for a message, such as `request_vote(1, 2) = True` for a response.
 fn message_text(history: &History, message: &InFlightMessage) -> String {
-    let Some(call) = history.calls.get(message.call) else { return String::new() };
+    let Some(call) = history.calls.get(message.call_number) else { return String::new() };
     let text = match message.kind {
         MessageKind::Response { .. } => format!("{} = {}", call.request_text(), call.response_text()),
         _ => call.request_text(),

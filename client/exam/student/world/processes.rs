@@ -89,7 +89,7 @@ impl World {
             &file_copy.display().to_string(),
             &source_dir.display().to_string(),
         ])?;
-        let main_process = self.listener.wait_for(pid).inspect_err(|_| self.fork_server.end_node(pid))?;
+        let main_process = self.listener.wait_for(pid).inspect_err(|_| self.fork_server.kill_node(pid))?;
 
         *self.node_or_default(id) = VirtualTimeNode {
             now,
@@ -112,7 +112,7 @@ impl World {
         let pids: Vec<u32> = processes.into_iter().flatten().map(|process| process.pid).collect();
         // Killing the main process also kills its children.
         if let Some(main_pid) = pids.first() {
-            self.fork_server.end_node(*main_pid);
+            self.fork_server.kill_node(*main_pid);
         }
 
         self.flush_output(id);

@@ -70,7 +70,9 @@ impl World {
                 }
                 ProcessMessage::Exited => return Ok(TurnEnd::Exited),
                 // These violate the protocol here, so they are treated as an exit.
-                ProcessMessage::Hello { .. } | ProcessMessage::SearchResult(_) | ProcessMessage::Lists(_) => {
+                ProcessMessage::Hello { .. }
+                | ProcessMessage::SearchResult(_)
+                | ProcessMessage::ListSearchResult(_) => {
                     return Ok(TurnEnd::Exited);
                 }
                 ProcessMessage::Unsupported(reason) => return abort_run(format!("{id} {reason}")),
@@ -101,7 +103,8 @@ impl World {
                 // The network.
                 ProcessMessage::Listening { port, is_local } => {
                     if port == Port::Tcp(REQUIRED_PORT) {
-                        let state = if is_local { NodeState::LocalhostOnly } else { NodeState::Serving(REQUIRED_PORT) };
+                        let state =
+                            if is_local { NodeState::LocalhostOnly } else { NodeState::Listening(REQUIRED_PORT) };
                         self.history.nodes.insert(id, state);
                     }
                     self.node_or_default(id).ports.insert(port, process.pid);
@@ -159,7 +162,7 @@ impl World {
     }
 
     /// Like [`Self::search_memory_and_files`], but the number at the end of `text` is enough. See `held/split.py`.
-    pub fn search_number(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
+    pub fn search_entry_number(&mut self, id: NodeId, text: &str) -> Result<bool, StoryError> {
         self.search(id, "number", text)
     }
 
@@ -180,7 +183,7 @@ impl World {
         let mut all = StoredLists::default();
         for process in self.node_or_default(id).processes.iter_mut().flatten() {
             process.send(format!("lists {} {}\n{first}{second}", first.len(), second.len()).as_bytes());
-            let ProcessMessage::Lists(found) = process.receive() else {
+            let ProcessMessage::ListSearchResult(found) = process.receive() else {
                 return abort_run(format!("cannot search the memory of {id}"));
             };
             all.lists.extend(found.lists);

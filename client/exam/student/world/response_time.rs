@@ -51,7 +51,7 @@ impl World {
             if connection.waiting_caller() != Some(node) {
                 continue;
             }
-            let has_message_in_flight = self.in_flight.iter().any(|message| message.connection == *connection_id);
+            let has_message_in_flight = self.in_flight.iter().any(|message| message.connection_id == *connection_id);
             if has_message_in_flight || !connection.pending_calls.is_empty() {
                 return Some(connection.to);
             }

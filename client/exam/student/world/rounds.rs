@@ -127,7 +127,7 @@ impl World {
 
     /// Calls `is_leader()` on each node that accepts calls.
     pub fn poll_leaders(&mut self) -> Result<(), StoryError> {
-        let serving = self.history.nodes.iter().filter(|(_, state)| matches!(state, NodeState::Serving(_)));
+        let serving = self.history.nodes.iter().filter(|(_, state)| matches!(state, NodeState::Listening(_)));
         let serving_nodes: Vec<NodeId> = serving.map(|(id, _)| *id).collect();
 
         for id in serving_nodes {
