@@ -252,7 +252,7 @@ impl Player for StudentPlayer {
         &[]
     }
 
-    fn describe(&self, command: &CommandHelp) -> Option<&'static str> {
+    fn command_help(&self, command: &CommandHelp) -> Option<&'static str> {
         command.for_student()
     }
 
