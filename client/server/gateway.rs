@@ -21,7 +21,7 @@ use crate::terminal::options::Options;
 
 /// The source of the log lines that the web page shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Source {
+pub enum LineSource {
     /// Running nodes.
     Live,
     /// Saved log files, for `client web --replay`. `size` is the number of nodes.
@@ -38,7 +38,7 @@ pub struct Gateway {
 
     /// The buffer of log lines that the page shows.
     pub tape: Arc<Tape>,
-    pub source: Source,
+    pub source: LineSource,
 
     /// Idle client sessions for writes.
     pub writers: WriterPool,
@@ -79,7 +79,7 @@ impl Gateway {
             options,
             allowed_hosts,
             tape,
-            source: Source::Live,
+            source: LineSource::Live,
             restarter: Restarter::Manual,
             player: Mutex::new(Box::new(BuiltInPlayer)),
             writers: Pool::default(),

@@ -9,7 +9,7 @@
 
 use raft_lab::http::{Head, Response};
 
-use super::gateway::{Gateway, Source};
+use super::gateway::{Gateway, LineSource};
 use super::response::json_response;
 use crate::json::{Json, members};
 use crate::page::line::TapeLine;
@@ -86,16 +86,16 @@ pub fn page_updates(gateway: &Gateway, head: &Head) -> Response {
 
 fn cluster_size(gateway: &Gateway) -> u64 {
     match gateway.source {
-        Source::Live => gateway.options.cluster.size(),
-        Source::Replay { size } => size,
-        Source::StoriesOnly => 0,
+        LineSource::Live => gateway.options.cluster.size(),
+        LineSource::Replay { size } => size,
+        LineSource::StoriesOnly => 0,
     }
 }
 
-fn source_name(source: Source) -> &'static str {
+fn source_name(source: LineSource) -> &'static str {
     match source {
-        Source::Live => "live",
-        Source::Replay { .. } => "replay",
-        Source::StoriesOnly => "stories",
+        LineSource::Live => "live",
+        LineSource::Replay { .. } => "replay",
+        LineSource::StoriesOnly => "stories",
     }
 }
