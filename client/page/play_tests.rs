@@ -132,7 +132,7 @@ fn claims_hold_in_alternative_ending_of_figure_8() {
 #[test]
 fn each_level_has_lesson_that_is_hidden_until_solved() {
     for NamedStory { name, text } in LEVELS {
-        assert!(level::lesson(name).is_some(), "{name}");
+        assert!(level::solution_explanation(name).is_some(), "{name}");
         assert!(
             BuiltInPlayer.play(text).to_string().contains(r#""lesson":null"#),
             "{name} shows its lesson before it is solved"

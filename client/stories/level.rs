@@ -46,7 +46,7 @@ pub const LEVELS: &[NamedStory] = &[
 
 /// Returns the explanation that is shown once the level is solved. It is kept out of the level's text, because every
 /// link to a solution contains that text.
-pub fn lesson(level_name: &str) -> Option<&'static str> {
+pub fn solution_explanation(level_name: &str) -> Option<&'static str> {
     // Each line has the form `level name: explanation`.
     let lessons = include_str!("lessons.txt");
     lessons.lines().find_map(|line| line.strip_prefix(level_name)?.strip_prefix(": "))

@@ -40,7 +40,7 @@ pub struct Interpreter<'a> {
     claims: ClaimChecker,
     /// The highest log index and term in the cluster before the story. A story is written for a new cluster, so these
     /// values are added to the indexes and terms that it mentions.
-    story_base: EntryId,
+    story_offset: EntryId,
 }
 
 pub struct FinishedStory {
@@ -54,7 +54,7 @@ impl Interpreter<'_> {
             harness,
             faults: StoryFaults::new(story.size),
             claims: ClaimChecker::default(),
-            story_base: EntryId::ZERO,
+            story_offset: EntryId::ZERO,
         };
 
         for (index, line) in story.lines.iter().enumerate() {
@@ -64,7 +64,7 @@ impl Interpreter<'_> {
                 Instruction::Comment(comment) => interpreter.print_comment(comment)?,
                 Instruction::Question(question, choices) => interpreter.ask_question(question, choices)?,
                 Instruction::Claim(claim) => {
-                    interpreter.claims.check(interpreter.harness, claim, line, interpreter.story_base)?;
+                    interpreter.claims.check(interpreter.harness, claim, line, interpreter.story_offset)?;
                 }
                 _ => interpreter.run_command(line, later_lines)?,
             }
@@ -73,7 +73,7 @@ impl Interpreter<'_> {
         if let Some(error) = &story.error_after_lines {
             return Err(ScenarioError::CheckFailed(error.clone()));
         }
-        Ok(FinishedStory { term_before_story: interpreter.story_base.term })
+        Ok(FinishedStory { term_before_story: interpreter.story_offset.term })
     }
 
     // ---- the command `lab` ---------------------------------------------------------------------
@@ -92,7 +92,7 @@ impl Interpreter<'_> {
         let statuses = self.harness.wait_for_statuses()?;
         let index = statuses.iter().map(|status| status.last.index).max().unwrap_or_default();
         let term = statuses.iter().map(|status| status.term).max().unwrap_or_default();
-        self.story_base = EntryId { index, term };
+        self.story_offset = EntryId { index, term };
         self.claims.story_start_line = self.harness.next_line_index()?;
         Ok(())
     }
@@ -157,14 +157,15 @@ impl Interpreter<'_> {
     // ---- comments and questions ----------------------------------------------------------------
 
     fn print_comment(&self, comment: &str) -> ScenarioResult {
-        let comment = offset_terms_and_indexes(comment, self.story_base);
+        let comment = offset_terms_and_indexes(comment, self.story_offset);
         self.harness.narrator.print_comment(&comment)?;
         Ok(())
     }
 
     fn ask_question(&self, question: &str, choices: &[String]) -> ScenarioResult {
-        let question = offset_terms_and_indexes(question, self.story_base);
-        let choices: Vec<_> = choices.iter().map(|choice| offset_terms_and_indexes(choice, self.story_base)).collect();
+        let question = offset_terms_and_indexes(question, self.story_offset);
+        let choices: Vec<_> =
+            choices.iter().map(|choice| offset_terms_and_indexes(choice, self.story_offset)).collect();
         self.harness.narrator.ask_question(&question, &choices)?;
         Ok(())
     }
@@ -246,7 +247,7 @@ impl Interpreter<'_> {
     fn read(&mut self, node: NodeId, key: Option<&Arc<str>>, instruction: &Instruction) -> ScenarioResult {
         let request = match key {
             Some(key) => Request::Get { key: key.clone(), from: 1, local: false },
-            None => Request::Log { from: self.story_base.index + 1, local: false },
+            None => Request::Log { from: self.story_offset.index + 1, local: false },
         };
         requests::send_read(self.harness, node, instruction, request)
     }

@@ -21,5 +21,5 @@ pub mod nodes;
 mod received_lines;
 
 // Forcing a split vote with a generated story.
-pub mod split;
-mod split_plan;
+pub mod split_vote;
+mod split_vote_plan;

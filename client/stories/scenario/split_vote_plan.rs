@@ -35,7 +35,7 @@ const VOTE_COMMENT: &str =
     "# They are candidates, and each has voted for itself. Next: their RequestVote messages arrive.";
 
 /// The role of each node in the split vote.
-pub struct SplitPlan {
+pub struct SplitVotePlan {
     leader: Option<NodeId>,
     pub candidates: Vec<NodeId>,
     /// The followers that vote for one of the candidates.
@@ -50,10 +50,10 @@ pub struct SplitPlan {
     pub size_mismatch: Option<SizeMismatch>,
 }
 
-impl SplitPlan {
+impl SplitVotePlan {
     /// Asks the nodes for their status, and gives each running node a role. If `requested_candidates` is empty, all
     /// running followers become candidates.
-    pub fn assign_roles(options: &Options, requested_candidates: &[NodeId]) -> Result<SplitPlan, Failure> {
+    pub fn assign_roles(options: &Options, requested_candidates: &[NodeId]) -> Result<SplitVotePlan, Failure> {
         let polled = poll_all(options)?;
         let leader = find_leader_status(statuses_of(&polled)).map(|status| status.node);
         if let Some(leader) = leader
@@ -98,7 +98,7 @@ impl SplitPlan {
 
         let terms: BTreeSet<Term> = statuses_of(&polled).map(|status| status.term).collect();
         let has_one_term = terms.len() == 1;
-        Ok(SplitPlan { leader, candidates, voters, stopped_nodes, pre_vote, has_one_term, size_mismatch })
+        Ok(SplitVotePlan { leader, candidates, voters, stopped_nodes, pre_vote, has_one_term, size_mismatch })
     }
 
     /// Returns the voters and the old leader.

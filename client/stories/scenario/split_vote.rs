@@ -4,7 +4,7 @@
 //! for itself. Their messages to the old leader are blocked, so neither gets a second vote. A running follower that is
 //! not a candidate is a *voter*. The voters are spread evenly over the candidates.
 //!
-//! 1. `split_plan.rs` assigns these roles, and writes the steps as a *story*: a text script that controls a cluster.
+//! 1. `split_vote_plan.rs` assigns these roles, and writes the steps as a *story*: a text script that controls a cluster.
 //! 2. The [`Interpreter`] runs the story, which leaves all timers paused and all messages held back.
 //! 3. This file removes these faults. The candidates' timers resume first, so that a candidate wins the next election.
 //!
@@ -22,7 +22,7 @@ use super::interpreter::Interpreter;
 use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
 use super::runnable_story::RunnableStory;
-use super::split_plan::SplitPlan;
+use super::split_vote_plan::SplitVotePlan;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
 
@@ -57,7 +57,7 @@ pub fn split_vote(
     requested_candidates: &[NodeId],
     narrator: Narrator,
 ) -> Result<SplitVoteOutcome, Failure> {
-    let mut plan = SplitPlan::assign_roles(options, requested_candidates)?;
+    let mut plan = SplitVotePlan::assign_roles(options, requested_candidates)?;
     narrator.print_legend()?;
 
     let nodes = ScenarioNodes::attach(options)?;
@@ -68,7 +68,7 @@ pub fn split_vote(
     if !plan.has_one_term {
         // A node that has been cut off may depose the leader, which changes the roles.
         wait_for_common_leader(&mut harness).map_err(|error| explain_error(error, &plan, options))?;
-        plan = SplitPlan::assign_roles(options, requested_candidates)?;
+        plan = SplitVotePlan::assign_roles(options, requested_candidates)?;
     }
 
     match split_and_elect(&plan, &mut harness, options) {
@@ -93,7 +93,7 @@ fn wait_for_common_leader(harness: &mut Harness) -> ScenarioResult {
 }
 
 /// Splits the vote, and lets the cluster elect a leader.
-fn split_and_elect(plan: &SplitPlan, harness: &mut Harness, options: &Options) -> ScenarioResult<SplitVoteOutcome> {
+fn split_and_elect(plan: &SplitVotePlan, harness: &mut Harness, options: &Options) -> ScenarioResult<SplitVoteOutcome> {
     let story = runnable_story(plan, options.cluster.size());
     let finished = Interpreter::run_story(&story, harness)?;
     let split_term = finished.term_before_story + 1;
@@ -113,7 +113,7 @@ fn split_and_elect(plan: &SplitPlan, harness: &mut Harness, options: &Options) -
     })
 }
 
-fn runnable_story(plan: &SplitPlan, cluster_size: u64) -> RunnableStory {
+fn runnable_story(plan: &SplitVotePlan, cluster_size: u64) -> RunnableStory {
     let text = plan.story_text(cluster_size);
     RunnableStory {
         name: "split-vote".to_string(),
@@ -130,7 +130,7 @@ fn runnable_story(plan: &SplitPlan, cluster_size: u64) -> RunnableStory {
 /// Removes all faults, and returns the next leader. The timers of all nodes except the candidates stay paused until a
 /// candidate has won, but no longer than `timeout`.
 fn elect_leader(
-    plan: &SplitPlan,
+    plan: &SplitVotePlan,
     harness: &mut Harness,
     split_term: Term,
     timeout: Duration,
@@ -188,7 +188,7 @@ fn leader_after(harness: &Harness, split_term: Term) -> Option<Leader> {
 }
 
 /// Converts the error of a failed attempt to a message for the user.
-fn explain_error(error: ScenarioError, plan: &SplitPlan, options: &Options) -> Failure {
+fn explain_error(error: ScenarioError, plan: &SplitVotePlan, options: &Options) -> Failure {
     if let Some(mismatch) = plan.size_mismatch
         && matches!(error, ScenarioError::CheckFailed(_))
     {
