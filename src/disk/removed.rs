@@ -22,7 +22,7 @@ const MIB: u64 = 1024 * 1024;
 /// # Errors
 /// Fails on an I/O error, except for a full disk. The caller must then leave the log as it is.
 pub(super) fn save(dir: &DataDir, recovered: &Recovered) -> Result<Option<String>, DiskError> {
-    let Some((wal_number, offset)) = start_of_damage(recovered) else { return Ok(None) };
+    let Some(DamageStart { wal_number, offset }) = start_of_damage(recovered) else { return Ok(None) };
     let wal_name = wal_name(wal_number);
     let wal_path = dir.join(&wal_name);
 
@@ -51,14 +51,19 @@ pub(super) fn save(dir: &DataDir, recovered: &Recovered) -> Result<Option<String
     }
 }
 
-/// Returns the number of the last log file, and the offset from which recovery removes it.
-fn start_of_damage(recovered: &Recovered) -> Option<(u64, usize)> {
+/// The number of the last log file, and the offset from which recovery removes it.
+struct DamageStart {
+    wal_number: u64,
+    offset: usize,
+}
+
+fn start_of_damage(recovered: &Recovered) -> Option<DamageStart> {
     recovered.torn_write_note.as_ref()?;
 
     let incomplete_file = recovered.files_to_remove.iter().find(|number| **number > recovered.active_file_number);
     match incomplete_file {
-        Some(number) => Some((*number, 0)),
-        None => Some((recovered.active_file_number, recovered.log.valid_len)),
+        Some(number) => Some(DamageStart { wal_number: *number, offset: 0 }),
+        None => Some(DamageStart { wal_number: recovered.active_file_number, offset: recovered.log.valid_len }),
     }
 }
 
