@@ -1,12 +1,12 @@
 //! Says which log lines must precede which. merge.rs orders the lines of all nodes accordingly, and the web page draws
 //! arrows between them.
 //!
-//! Each line is an [`Event`], whose field `kind` holds its [`EventKind`]. A line *shows* at most one [`Cause`], and
-//! *needs* any number of causes. A line that shows a cause must precede the lines that need it. For example:
+//! Each line is an [`Event`], whose field `kind` holds its [`EventKind`]. A line *reports* at most one [`Cause`], and
+//! *requires* any number of causes. A line that reports a cause must precede the lines that require it. For example:
 //!
 //! ```text
-//! node_2 t1  VOTE  granted to node_1       shows  Granted { pre: false, by: node_2, to: node_1, term: 1 }
-//! node_1 t1  VOTE  received from node_2    needs  the same value
+//! node_2 t1  VOTE  granted to node_1       reports   Granted { pre_vote: false, by: node_2, to: node_1, term: 1 }
+//! node_1 t1  VOTE  received from node_2    requires  the same value
 //! ```
 //!
 //! Throughout this file, `pre_vote` is true for a pre-vote: a trial vote for the next term, before the real election.
@@ -29,8 +29,8 @@ pub enum Cause {
     Granted { pre_vote: bool, by: NodeId, to: NodeId, term: Term },
     /// A denied vote or pre-vote.
     Denied { by: NodeId, to: NodeId },
-    /// The node has received a vote in its election for this term. The `bool` is true for a pre-vote.
-    CountsVote(NodeId, Term, bool),
+    /// The node has received a vote in its election for this term.
+    CountsVote { node: NodeId, term: Term, pre_vote: bool },
     /// This leader has sent a heartbeat.
     SendsHeartbeat(NodeId),
     /// The node has stored entries. The term is that of the last entry.
@@ -75,7 +75,9 @@ pub fn reported_cause(event: &Event) -> Option<CauseRef> {
             Cause::Granted { pre_vote: *pre_vote, by: node, to: *to, term: *asked_term }
         }
         EventKind::VoteDenied { to, .. } => Cause::Denied { by: node, to: *to },
-        EventKind::VoteReceived { pre_vote, .. } => Cause::CountsVote(node, election_term(term, *pre_vote), *pre_vote),
+        EventKind::VoteReceived { pre_vote, .. } => {
+            Cause::CountsVote { node, term: election_term(term, *pre_vote), pre_vote: *pre_vote }
+        }
 
         EventKind::HeartbeatSent { .. } => Cause::SendsHeartbeat(node),
 
@@ -115,8 +117,8 @@ pub fn required_causes(event: &Event) -> Vec<CauseRef> {
             Reason::ConflictingEntry { leader, .. } => only(Cause::Leads(*leader, term)),
 
             // The node has a majority, so it must have received pre-votes (`true`) or votes (`false`).
-            Reason::PreVotes { .. } => only(Cause::CountsVote(node, term, true)),
-            Reason::Votes { .. } => only(Cause::CountsVote(node, term, false)),
+            Reason::PreVotes { .. } => only(Cause::CountsVote { node, term, pre_vote: true }),
+            Reason::Votes { .. } => only(Cause::CountsVote { node, term, pre_vote: false }),
             _ => Vec::new(),
         },
 
