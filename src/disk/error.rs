@@ -8,8 +8,8 @@ use super::log_text::{Corruption, wal_name};
 
 /// An error in accessing the data directory. Displays as one line with the path, the problem and the advice.
 ///
-/// The node must exit after such an error, except in three cases that leave its log intact: a snapshot or `removed.N` does
-/// not fit on the disk, the optional file `committed` cannot be written, or a check of the files returns
+/// The node must exit after such an error, except in three cases that leave its log intact: a snapshot or `removed.N`
+/// does not fit on the disk, the optional file `committed` cannot be written, or a check of the files returns
 /// `CheckError::Inconclusive`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskError {
@@ -62,8 +62,8 @@ pub(super) fn is_unsupported(error: &io::Error) -> bool {
     is_enotsup || matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported)
 }
 
-/// Returns the error for a corrupt log file in `dir`. If another version of the program wrote the file (`is_from_other_version`),
-/// the advice is to run that version.
+/// Returns the error for a corrupt log file in `dir`. If another version of the program wrote the file
+/// (`is_from_other_version`), the advice is to run that version.
 pub(super) fn corrupt(dir: &Path, corruption: &Corruption) -> DiskError {
     let help = if corruption.is_from_other_version { HELP_OTHER_VERSION } else { HELP_DATA_LOST };
     let path = dir.join(wal_name(corruption.file));

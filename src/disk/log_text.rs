@@ -36,7 +36,7 @@
 //! 4abc2717 2.3/3 entry 101@3 append "SET 5"
 //! ```
 //!
-//! `checksum` is the log's *running checksum*: one checksum over all entries from index 1 up to the base.
+//! `sum` is the log's *running checksum*: one checksum over all entries from index 1 up to the base.
 
 use std::fmt;
 

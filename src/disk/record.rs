@@ -12,7 +12,7 @@
 //! | `identity cluster=… node_1 disk=… since=0@0 node_3 disk=…` | the cluster id, and each node's disk |
 //!
 //! A *disk* is a data directory, identified by a random id. A node that has lost its disk must be *readmitted* with a
-//! new one. `readmitted_by` is the entry that did so, or `0@0` for a node's first disk.
+//! new one. `since` is the entry that did so, or `0@0` for a node's first disk.
 
 use std::fmt::{self, Write};
 
@@ -90,7 +90,7 @@ fn is_valid_command(command: &Command) -> bool {
         Command::Noop => true,
 
         // `RegisterDisks` registers the nodes' disks, and `Readmit` replaces a lost one.
-        Command::RegisterDisks(names) => names.disks.keys().all(is_valid_node),
+        Command::RegisterDisks(registration) => registration.disks.keys().all(is_valid_node),
         Command::Readmit { node, .. } => is_valid_node(node),
 
         Command::Append { session, text } => text.len() <= MAX_TEXT_BYTES && is_valid_session(session),

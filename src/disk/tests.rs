@@ -252,7 +252,6 @@ fn header_must_be_the_first_record() {
     ] {
         let text = format!("{before}{:08x} {body}\n", crate::text::checksum::crc32(0, body.as_bytes()));
         let corruption = scan(text.as_bytes()).unwrap_err();
-        // `is_from_other_version` is set if another version of the program wrote the line.
         assert!(
             corruption.problem.contains(expected) && corruption.is_from_other_version == body.contains("colour"),
             "{corruption:?}"

@@ -154,7 +154,6 @@ fn random_command(random: &mut Random) -> Command {
     };
     let count = if random.one_in(4) { 60 } else { 1 + random.below(4) };
     let values = (0..count).map(|_| text(random).into()).collect();
-    // `legacy_quoting: false` selects the current quoting of strings, not the legacy one.
     let write = KeyWrite { kind, key: format!("k{}", text(random)).into(), values, legacy_quoting: false };
     Command::Write { session: None, write: write.into() }
 }

@@ -37,7 +37,7 @@ pub enum Reason {
     Voted { candidate: NodeId },
     /// `already voted for node_3 (itself)`
     VotedForItself { node: NodeId },
-    /// `its log ends at 3@1, mine at 5@2`. The candidate's log (`its`) is less up to date than the voter's (`own_last`).
+    /// `its log ends at 3@1, mine at 5@2`. The candidate's log is less up to date than the voter's.
     LogNotUpToDate { candidate_last: EntryId, own_last: EntryId },
     /// `its log ends at 3@1, but 5@2 is committed`. The voter has lost the committed entry `missing`, and the
     /// candidate's log is less up to date than that entry.
@@ -109,7 +109,7 @@ template_table! { Reason:
     VotedForItself { node } = ["already voted for " node " (itself)"];
     // The parser of `EntryId` rejects `0@0`, so an empty log needs its own rows.
     LogNotUpToDate { candidate_last: EntryId::ZERO, own_last } = ["its log ends at 0@0, mine at " own_last];
-    LogNotUpToDate { candidate_last: its, own_last } = ["its log ends at " its ", mine at " own_last];
+    LogNotUpToDate { candidate_last, own_last } = ["its log ends at " candidate_last ", mine at " own_last];
     LacksCommittedEntry { candidate_last: EntryId::ZERO, missing } =
         ["its log ends at 0@0, but " missing " is committed"];
     LacksCommittedEntry { candidate_last, missing } =

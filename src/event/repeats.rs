@@ -1,7 +1,7 @@
 //! Rate limiting for repeated errors. An error is logged once, and then at growing intervals with a count.
 //!
 //! For example, an error that occurs every second is logged at 0 s, at 10 s with the count 10, at 30 s with the count
-//! 20, and so on. In between, it is *suppressed*. A node passes such errors through an [`RepeatLimiter`], along with the
+//! 20, and so on. In between, it is *suppressed*. A node passes such errors through a [`RepeatLimiter`], along with the
 //! current time `now`.
 
 use std::collections::BTreeMap;

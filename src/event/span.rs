@@ -52,7 +52,6 @@ impl EntryText {
     /// Returns the text to show for a command, abbreviated if it is long.
     pub fn of(command: &Command) -> EntryText {
         match command {
-            // `RegisterDisks` registers the nodes' disk ids.
             Command::Noop | Command::RegisterDisks(_) => EntryText::Noop,
 
             Command::Append { text, .. } if text.len() <= MAX_SHOWN_BYTES => EntryText::Text(Arc::clone(text)),
@@ -86,8 +85,8 @@ impl Span {
 
         let is_range = first.id != last.id;
         let is_abbreviated = matches!(first_text, EntryText::Long { .. } | EntryText::LongWrite { .. });
-        let sum = if is_range || is_abbreviated { Some(checksum) } else { None };
-        Span { first: first.id, last: last.id, first_text, last_text, checksum: sum }
+        let checksum = if is_range || is_abbreviated { Some(checksum) } else { None };
+        Span { first: first.id, last: last.id, first_text, last_text, checksum }
     }
 }
 

@@ -5,7 +5,7 @@
 //! node_1 of 3, election timeout 6-10 s, heartbeat every 2 s, log through 5@2 sum=1f3c09aa, disk 9f3a01c2d4e5f607
 //! ```
 //!
-//! `5@2` is the last entry (index 5, term 2), and `checksum` is the checksum of the log up to it. `disk` is the random id of
+//! `5@2` is the last entry (index 5, term 2), and `sum` is the checksum of the log up to it. `disk` is the random id of
 //! the node's data directory.
 //!
 //! The `consume_…` and `parse_from` functions read from the start of a `&mut &str`, and advance it past what they read.

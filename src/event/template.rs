@@ -306,7 +306,7 @@ impl TemplateField for Duration {
     }
 }
 
-/// Free text up to the end of the line. `escape_free_text` escapes it without adding quotes, and `unescape_free_text` unescapes it.
+/// Free text up to the end of the line. It is escaped, but not quoted.
 impl TemplateField for String {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&escape_free_text(self))

@@ -1,5 +1,5 @@
-//! A queue from many writer threads to one reader thread. It limits both the number of items and their total *weight*,
-//! which is their approximate memory usage in bytes.
+//! A queue from many writer threads to one reader thread. It limits both the number of items and their approximate
+//! total memory usage.
 //!
 //! `std::sync::mpsc` limits only the number, but items here range from a byte to 512 KiB. It also yields one item at a
 //! time, whereas the readers in this node process all queued items at once. The items that arrive during one disk sync
@@ -17,13 +17,13 @@ pub struct Queue<T> {
     not_full: Condvar,
     max_items: usize,
     max_bytes: usize,
-    /// Returns an item's weight.
+    /// Returns an item's approximate memory usage in bytes.
     memory_size_of: fn(&T) -> usize,
 }
 
 struct QueueState<T> {
     items: VecDeque<T>,
-    /// The total weight of `items`.
+    /// The total memory size of `items`.
     memory_bytes: usize,
     blocked_writers: usize,
     /// Whether the reader is blocked waiting for an item.
@@ -31,7 +31,7 @@ struct QueueState<T> {
 }
 
 impl<T> Queue<T> {
-    /// Creates a queue with the given limits. An empty queue accepts any item, however heavy.
+    /// Creates a queue with the given limits. An empty queue accepts any item, however large.
     pub fn new(max_items: usize, max_bytes: usize, memory_size_of: fn(&T) -> usize) -> Queue<T> {
         let state = QueueState { items: VecDeque::new(), memory_bytes: 0, blocked_writers: 0, reader_idle: false };
         Queue {
@@ -137,7 +137,7 @@ impl<T> Queue<T> {
         }
     }
 
-    /// Returns whether the queue has no space for an item of the given weight.
+    /// Returns whether the queue has no space for an item of `item_bytes` bytes.
     fn is_full(&self, state: &QueueState<T>, item_bytes: usize) -> bool {
         if state.items.is_empty() {
             return false;

@@ -78,7 +78,7 @@ impl Raft {
             return;
         }
 
-        self.ready.compacted = self.log.compact(meta.last);
+        self.output.compacted = self.log.compact(meta.last);
         self.snapshot = Some(meta);
         if let State::Leader(leader) = &mut self.state {
             for progress in leader.progress.values_mut() {

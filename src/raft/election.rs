@@ -31,7 +31,6 @@ impl Raft {
         if let Err(why) = self.check_candidate(candidate, last_log, disk) {
             // A node that has voted for this candidate keeps that vote, so it prints no denial.
             if self.voted_for() != Some(candidate) {
-                // `pre_vote: false` marks a real vote, as opposed to a pre-vote (`pre_vote.rs`).
                 self.report(EventKind::VoteDenied { pre_vote: false, to: candidate, why });
             }
             self.send(candidate, Body::RequestVoteReply { granted: false });
@@ -74,7 +73,7 @@ impl Raft {
         self.check_up_to_date(last_log)
     }
 
-    /// The election restriction (§5.4.1). `LogNotUpToDate` means that the candidate's log is less up-to-date.
+    /// The election restriction (§5.4.1).
     pub(super) fn check_up_to_date(&self, candidate_last: EntryId) -> Result<(), Reason> {
         let own_last = self.log.last();
         if self.config.rules.up_to_date(candidate_last, own_last) {
@@ -247,7 +246,7 @@ impl Raft {
 
         // The first heartbeat is sent at the end of this call of `step`. Each tick of the timer schedules another one.
         self.schedule_heartbeat();
-        self.ready.heartbeat_timer = Some(HeartbeatTimer::Start);
+        self.output.heartbeat_timer = Some(HeartbeatTimer::Start);
 
         // Extension (`pre_vote.rs`): sets the timer for the first check that this leader still reaches a majority.
         self.arm_check_quorum(self.config.min_election_timeout());

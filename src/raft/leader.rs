@@ -113,7 +113,7 @@ impl Leader {
     /// the oldest request.
     pub fn take_pending_write(&mut self, entry: &Entry) -> Option<Token> {
         let write = self.pending_writes.pop_front_if(|write| write.index == entry.id.index)?;
-        // `memory_size` is the `bytes` that `add_pending_write` has added.
+        // Subtract the `bytes` that `add_pending_write` has added.
         self.pending_bytes -= entry.command.memory_size();
         Some(write.token)
     }

@@ -20,9 +20,8 @@
 //! A follower in Pipeline also goes to Probe or Snapshot if a new snapshot replaces entries that it still lacks.
 //!
 //! A *probe* is an AppendEntries that tests whether the logs match. The *round* is a counter that each AppendEntries
-//! carries and each reply echoes, so that the leader can tell new replies from old ones. The `Limits` limits the size
-//! and number of the messages in flight. The log's *base* is the last entry in the snapshot, and `sum` is a checksum of
-//! the log.
+//! carries and each reply echoes, so that the leader can tell new replies from old ones. `Limits` bounds the size
+//! and number of the messages in flight. The log's *base* is the last entry in the snapshot.
 
 use std::time::Duration;
 
@@ -125,7 +124,7 @@ impl Progress {
 
     /// Retries at `next_index`, after the follower has rejected a request whose prevLogIndex was `prev_index` (§5.3).
     /// Switches to sending the snapshot if the entries up to `prev_index` are compacted (§7).
-    pub fn decrement_next_index(&mut self, next_index: Index, prev_index: Index, log: &Log) {
+    pub fn back_up_or_start_snapshot(&mut self, next_index: Index, prev_index: Index, log: &Log) {
         let base = log.base().index;
         if prev_index <= base {
             self.start_snapshot();
@@ -281,7 +280,7 @@ impl Progress {
     }
 
     /// Treats an unanswered probe or chunk as lost, unless the follower is still receiving.
-    pub fn expire_unanswered(&mut self) {
+    pub fn expire_probe_or_chunk(&mut self) {
         if self.is_receiving {
             self.is_receiving = false;
             return;
@@ -307,7 +306,7 @@ impl Progress {
     }
 
     /// Returns the next AppendEntries, starting at `next_index`, if one is due: for a probe, for entries that fit the
-    /// window, for a new commit index, or because of `options`.
+    /// `limits`, for a new commit index, or because of `options`.
     pub fn next_append(&mut self, log: &Log, commit: Index, options: SendOptions, limits: Limits) -> Option<Body> {
         let SendOptions { heartbeat, send_commit_now, starts_round, round } = options;
         let must_send = heartbeat || starts_round;
@@ -332,7 +331,7 @@ impl Progress {
         let has_new_commit = send_commit_now && commit.min(prev_index) > self.commit_sent;
         let has_update = is_probe || has_new_commit || !entries.is_empty();
 
-        // A message that only updates the commit index also needs room in the window. Otherwise an unresponsive
+        // A message that only updates the commit index also counts as in flight. Otherwise an unresponsive
         // follower would be sent one message per commit, without limit.
         let is_due = must_send || (has_room && has_update);
         if !is_due {
@@ -389,7 +388,7 @@ mod tests {
         let mut progress = Progress::new(1, Duration::ZERO);
         let options = SendOptions { heartbeat: true, send_commit_now: true, starts_round: false, round: 0 };
         for _ in 0..40 {
-            progress.expire_unanswered();
+            progress.expire_probe_or_chunk();
             let Some(Body::AppendEntries { prev, entries, .. }) =
                 progress.next_append(&log, 0, options, Limits::default())
             else {
@@ -440,7 +439,7 @@ mod tests {
             if stored_bytes == meta.bytes {
                 return;
             }
-            progress.expire_unanswered();
+            progress.expire_probe_or_chunk();
             if let Some(start) = progress.next_chunk(meta) {
                 let end = meta.bytes.min(start + progress.flow.chunk_bytes(limits) as u64);
                 chunks.push_back((start, end, end - start));

@@ -63,7 +63,7 @@ impl Raft {
         let confirmed_count =
             leader.pending_reads.partition_point(|read| rules.is_confirmed(read.round, replied_round));
         for read in leader.pending_reads.drain(..confirmed_count) {
-            self.ready.reads.push(read.token);
+            self.output.reads.push(read.token);
         }
     }
 }

@@ -6,7 +6,7 @@
 //! "Extension" marks what is not in the paper. On a first reading, you can skip each of these.
 //!
 //! The *raft loop* calls `Raft::step` with new inputs, and carries out the I/O that it asks for. The functions here
-//! only queue that work in `self.ready`: *records* to write to disk, messages, and lines to print (`report…`). A
+//! only queue that work in `self.output`: *records* to write to disk, messages, and lines to print (`report…`). A
 //! message from `send` leaves only after the records are on disk.
 //!
 //! Extension (`reads.rs`): each AppendEntries carries a counter of the leader, the *round*, and the reply repeats it.
@@ -34,7 +34,6 @@ impl Raft {
         let AppendEntries { prev, mut entries, leader_commit, round, .. } = request;
 
         // 2. "Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm."
-        //    `prev_log_matches` is this consistency check.
         let own_prev = self.log.id(prev.index);
         if !self.config.rules.prev_log_matches(prev, own_prev) {
             self.send_rejected(leader, prev, round);
@@ -52,7 +51,7 @@ impl Raft {
         {
             self.report_truncated(conflicting, leader, first_new.id);
             let record = self.log.truncate(conflicting.index);
-            self.ready.records.push(record);
+            self.output.records.push(record);
         }
 
         // 4. "Append any new entries not already in the log."
@@ -83,7 +82,7 @@ impl Raft {
     /// Replies with success = true: the logs match up to `index`. Entries after it may still differ from the leader's.
     pub(super) fn send_matched(&mut self, leader: NodeId, index: Index, round: u64) {
         // One step may handle several requests. If the last queued message is such a reply too, update that one.
-        match self.ready.last_queued_for(leader) {
+        match self.output.last_queued_for(leader) {
             Some(Body::Matched { index: queued_index, round: queued_round }) => {
                 *queued_index = index.max(*queued_index);
                 *queued_round = round.max(*queued_round);
@@ -96,7 +95,7 @@ impl Raft {
     fn append_entry(&mut self, entry: Entry, source: Source) {
         let index = entry.id.index;
         let record = self.log.append(entry);
-        self.ready.records.push(record);
+        self.output.records.push(record);
 
         self.report(EventKind::Append { span: self.span(index, index), source });
     }
@@ -106,9 +105,9 @@ impl Raft {
 impl Raft {
     /// "If commitIndex > lastApplied: increment lastApplied, apply log\[lastApplied\] to state machine."
     ///
-    /// The raft loop owns the state machine, and applies `ready.committed` before the next step.
+    /// The raft loop owns the state machine, and applies `output.committed` before the next step.
     pub(super) fn apply_committed(&mut self) {
-        // After a restart, millions of entries may be due. To keep a step short, `window.applied` limits their number.
+        // After a restart, millions of entries may be due. To keep a step short, `limits` caps their number.
         let first = self.last_applied + 1;
         let last = self.commit_index().min(self.last_applied + self.limits.max_applied_per_step);
         self.report_committed(last);
@@ -122,10 +121,10 @@ impl Raft {
                 State::Leader(leader) => leader.take_pending_write(entry),
                 _ => None,
             };
-            self.ready.committed.push(Committed { entry: entry.clone(), token });
+            self.output.committed.push(Committed { entry: entry.clone(), token });
         }
         self.last_applied = last;
-        self.ready.has_more_to_apply = last < self.commit_index();
+        self.output.has_more_to_apply = last < self.commit_index();
 
         // Extension (`trust.rs`): some entries register the id of a node's data directory, to detect its loss.
         self.apply_registrations(first, last);
@@ -163,7 +162,7 @@ impl Raft {
 
         // This is `append_entry`, except that the line about the entry is printed later in the step.
         let record = self.log.append(Entry { id, command });
-        self.ready.records.push(record);
+        self.output.records.push(record);
         self.defer_append_report(id.index);
     }
 
@@ -210,7 +209,7 @@ impl Raft {
         let mut heartbeat_sent_to = Vec::new();
         for (follower, progress) in leader.reachable_followers(&self.links) {
             if heartbeat {
-                progress.expire_unanswered();
+                progress.expire_probe_or_chunk();
                 heartbeat_sent_to.push(follower);
             }
 
@@ -218,7 +217,7 @@ impl Raft {
             if let Some(body) = request {
                 // Unlike with `send`, this request may leave before the entries are on the leader's own disk, so that
                 // the leader and the followers write in parallel (thesis §10.2.1).
-                self.ready.early_messages.push((follower, Message { term, body }));
+                self.output.early_messages.push((follower, Message { term, body }));
             }
         }
 
@@ -281,7 +280,7 @@ impl Raft {
         };
         let next_index = self.config.rules.next_index_after_rejection(hint, last_of_term);
         if let Some(progress) = self.state.progress(follower) {
-            progress.decrement_next_index(next_index, prev.index, &self.log);
+            progress.back_up_or_start_snapshot(next_index, prev.index, &self.log);
         }
     }
 

@@ -1,9 +1,8 @@
 //! Builds the lines that the algorithm prints. Nothing in this file affects a decision.
 //!
 //! An `Event` is one line, such as APPEND for a new entry or COMMIT for a committed one. A `Reason` is an explanation
-//! in a line, and a `Span` is a range of entries as a line shows it. A field `pre_vote` is true for a pre-vote, and a field
-//! `checksum` is the checksum of the log up to some entry. "The log" is always the replicated log, and a *step* is one call
-//! of `Raft::step`.
+//! in a line, and a `Span` is a range of entries as a line shows it. "The log" is always the replicated log, and a
+//! *step* is one call of `Raft::step`.
 
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ impl Raft {
     /// Adds a line to the output of this step.
     pub(super) fn report(&mut self, kind: EventKind) {
         let event = Event { at: self.now, node: self.config.id, term: self.current_term(), role: self.role(), kind };
-        self.ready.events.push(event);
+        self.output.events.push(event);
     }
 
     pub(super) fn report_start(&mut self) {
@@ -74,7 +73,7 @@ impl Raft {
     /// includes the time left on its own election timer, unless this step has reset that timer.
     pub(super) fn newer_term_reason(&self, from: NodeId, message: &Message) -> Reason {
         let is_asked_to_vote = self.role() == Role::Follower && matches!(message.body, Body::RequestVote { .. });
-        let timer_was_reset = self.ready.election_timer.is_some();
+        let timer_was_reset = self.output.election_timer.is_some();
 
         let timer_left = match self.reporting.election_deadline {
             Some(deadline) if is_asked_to_vote && !timer_was_reset => Some(deadline.saturating_sub(self.now)),
@@ -199,14 +198,13 @@ impl Raft {
             return false;
         }
 
-        // A merged line shows the log's checksum (`checksum`) at its last entry. If this step has truncated that entry, the
+        // A merged line shows the log's checksum at its last entry. If this step has truncated that entry, the
         // checksum is gone, and the lines stay separate.
         if !self.log.has(next_span.last) {
             return false;
         }
 
         span.last = next_span.last;
-        // `last_text` is the text of the span's last entry.
         span.last_text = next_span.last_text.clone();
         span.checksum = Some(self.log.checksum(span.last.index));
         true

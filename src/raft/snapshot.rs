@@ -12,7 +12,7 @@
 //! | the snapshot is discarded | `on_snapshot_discarded` | 0 bytes stored, so the leader starts again |
 //!
 //! Extension (`divergence.rs`): after a restore from backups, even committed entries can differ between nodes. To
-//! detect that, a snapshot carries the checksum (`checksum`) of the leader's log up to its last entry.
+//! detect that, a snapshot carries the checksum of the leader's log up to its last entry.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ impl Raft {
         for (follower, progress) in leader.reachable_followers(&self.links) {
             let Some(offset) = progress.next_chunk(meta) else { continue };
             let bytes = progress.flow.chunk_bytes(self.limits);
-            self.ready.send_chunks.push(SendChunk { to: follower, term, meta, offset, bytes });
+            self.output.send_chunks.push(SendChunk { to: follower, term, meta, offset, bytes });
         }
     }
 
@@ -48,7 +48,7 @@ impl Raft {
         let may_be_corrupt = progress.on_chunk_ack(last, crc, stored_bytes, self.limits);
         if may_be_corrupt {
             // The follower was sent the whole snapshot, and asks for it again. Have the raft loop verify the file.
-            self.ready.check_snapshot = self.snapshot;
+            self.output.check_snapshot = self.snapshot;
         }
     }
 }
@@ -105,14 +105,14 @@ impl Raft {
             return;
         }
         // A step stores at most one chunk, and this step already has one of another snapshot. The leader will resend.
-        if self.ready.store_chunk.is_some() {
+        if self.output.store_chunk.is_some() {
             return;
         }
 
         let stored_bytes = incoming.stored_bytes;
         if chunk.offset == stored_bytes && !chunk.data.is_empty() {
             incoming.pending_chunk_end = Some(chunk_end);
-            self.ready.store_chunk = Some(chunk);
+            self.output.store_chunk = Some(chunk);
         } else {
             // This is not the next chunk, so tell the leader where to continue.
             self.send_chunk_ack(meta, stored_bytes);
@@ -191,11 +191,11 @@ impl Raft {
         // 7. Otherwise, "discard the entire log."
         let own_entry = self.log.id(last.index).filter(|id| self.log.checksum(id.index) == checksum);
         let keeps_tail = self.config.rules.keeps_tail(last, own_entry);
-        self.ready.compacted = self.log.install(last, checksum, keeps_tail);
+        self.output.compacted = self.log.install(last, checksum, keeps_tail);
 
         // 8. "Reset state machine using snapshot contents." The raft loop does that when it sees `installed`.
         self.snapshot = Some(meta);
-        self.ready.installed = Some(meta);
+        self.output.installed = Some(meta);
         self.set_commit_index(last.index);
         self.last_applied = last.index;
         self.leader_commit = self.leader_commit.max(last.index);

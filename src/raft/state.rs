@@ -1,7 +1,7 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 //!
 //! The *raft loop* (`node/raft_loop/`) calls `Raft::step` with new inputs, and each call is a *step*. A step does no
-//! I/O. It collects its output in `ready`: messages to send, *records* to write to disk, and *lines* to print, such as
+//! I/O. It collects its results in `output`: messages to send, *records* to write to disk, and *lines* to print, such as
 //! START, APPEND or COMMIT. The `report…` methods add the lines.
 //!
 //! The log's *base* is the last entry that the snapshot covers, or zero.
@@ -25,7 +25,7 @@ use crate::types::{Disk, DiskId, EntryId, Hello, Index, NodeId, Persistent, Reco
 #[derive(Clone, Debug)]
 pub struct Raft {
     // Figure 2: persistent state on all servers, "updated on stable storage before responding to RPCs". Every change
-    // queues a record for the disk in `ready`, and the raft loop syncs those records before it sends the replies.
+    // queues a record for the disk in `output`, and the raft loop syncs those records before it sends the replies.
     /// The latest term that this node has seen: 0 on first boot, and increases monotonically.
     current_term: Term,
     /// The candidate that received this node's vote in the current term.
@@ -48,7 +48,7 @@ pub struct Raft {
     /// The time of the current step.
     pub(super) now: Duration,
     /// The output of the current step so far.
-    pub(super) ready: StepOutput,
+    pub(super) output: StepOutput,
     /// Limits how much one step sends and applies.
     pub(super) limits: Limits,
     /// The last known state of each peer's connection. A peer that is not in the map counts as reachable.
@@ -255,7 +255,7 @@ impl Raft {
 
             config,
             now,
-            ready: StepOutput::default(),
+            output: StepOutput::default(),
             limits: Limits::default(),
             links: BTreeMap::new(),
             last_contact: now,
@@ -275,7 +275,7 @@ impl Raft {
         raft.report_start();
         raft.reset_election_timer();
 
-        let output = std::mem::take(&mut raft.ready);
+        let output = std::mem::take(&mut raft.output);
         let ready = output.into_ready(&mut raft.log);
         (raft, ready)
     }
@@ -351,10 +351,10 @@ impl Raft {
 
         self.current_term = term;
         self.voted_for = voted_for;
-        self.ready.records.push(Record::Vote { term, voted_for });
+        self.output.records.push(Record::Vote { term, voted_for });
 
         // Drop the messages that this step has queued in an older term. Raft tolerates lost messages.
-        self.ready.messages.retain(|(_, message)| message.term == term);
+        self.output.messages.retain(|(_, message)| message.term == term);
     }
 
     /// Converts to follower. The term and the vote are kept, because a vote is valid for the entire term (§5.2).
@@ -387,7 +387,7 @@ impl Raft {
             self.refuse(read.token, Refusal::NoLeader);
         }
 
-        self.ready.heartbeat_timer = Some(HeartbeatTimer::Stop);
+        self.output.heartbeat_timer = Some(HeartbeatTimer::Stop);
         self.last_contact = self.now;
         self.reset_election_timer();
     }
@@ -407,17 +407,17 @@ impl Raft {
     /// Restarts the election timer. The raft loop draws the random timeout (`node/raft_loop/timers.rs`).
     pub(super) fn reset_election_timer(&mut self) {
         let (min, max) = self.config.election_timeout;
-        self.ready.election_timer = Some(ElectionTimer { min, max });
+        self.output.election_timer = Some(ElectionTimer { min, max });
     }
 
     /// Queues a message with the current term. It leaves after this step's records are synced.
     pub(super) fn send(&mut self, to: NodeId, body: Body) {
-        self.ready.messages.push((to, Message { term: self.current_term, body }));
+        self.output.messages.push((to, Message { term: self.current_term, body }));
     }
 
     /// Queues the answer to a client request that this node did not complete. `token` identifies the request.
     pub(super) fn refuse(&mut self, token: Token, refusal: Refusal) {
-        self.ready.refusals.push((token, refusal));
+        self.output.refusals.push((token, refusal));
     }
 
     pub(super) fn peers(&self) -> Vec<NodeId> {

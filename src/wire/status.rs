@@ -200,8 +200,8 @@ fn parse_list<T>(word: &str, parse_item: impl Fn(NodeId, &mut Split<char>) -> Op
     Some(items)
 }
 
-// The trait `Word` defines the format of a value: `push_value` writes it, `read` parses it, and `EXPECTED` describes it in
-// error messages.
+// The trait `Word` defines the format of a value: `push_value` writes it, `read` parses it, and `EXPECTED` describes it
+// in error messages.
 
 /// The value of `peers=`.
 impl Word for Vec<(NodeId, bool)> {

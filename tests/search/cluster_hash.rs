@@ -125,7 +125,6 @@ fn add_body(hasher: &mut StateHasher, body: &Body, permutation: &Permutation, lo
         Body::RequestVote { last, voter_disk: _ } => hasher.add(tagged(1, encode_entry_id(*last))),
         Body::RequestVoteReply { granted } => hasher.add(tagged(2, u64::from(*granted))),
 
-        // `checksum` is a checksum of the leader's log up to `prev`.
         Body::AppendEntries { prev, commit, heartbeat, entries, round: _, checksum: _ } => {
             hasher.add(tagged(3, encode_entry_id(*prev)));
             // The `heartbeat` flag affects only what the receiver prints.

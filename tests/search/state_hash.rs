@@ -7,7 +7,7 @@
 //!
 //! # How to add a node field in `src/raft`
 //!
-//! 1. Do not make it `pub`. A struct that the library has already published gets no new public field.
+//! 1. Keep it as private as its users allow. This file can read the private fields of `Raft`.
 //! 2. List it in [`FIELDS`] as hashed or ignored. A test fails until you do.
 //! 3. If it affects the node's behaviour in the search, also add it to `hash_state`.
 
@@ -138,7 +138,7 @@ const FIELDS: [Fields; 8] = [
         type_name: "Raft",
         hashed: "current_term voted_for log commit_index links state trust",
         ignored: "config now leader_commit last_applied reporting snapshot incoming_snapshot conflicting_snapshot \
-                  saved_commit diverged_at last_contact append_burst window ready",
+                  saved_commit diverged_at last_contact append_burst limits output",
     },
     // Pending requests affect only the replies to clients.
     Fields {

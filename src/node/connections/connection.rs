@@ -178,8 +178,8 @@ fn forward_messages(
     let node = &conn.node;
     let mut last_notice_at = Instant::now();
     loop {
-        // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile, `Input::PartialMessage`
-        // tells the raft loop that the leader is alive, so that it starts no election.
+        // Read until the line is complete. A leader's long message may arrive slowly. Meanwhile,
+        // `Input::PartialMessage` tells the raft loop that the leader is alive, so that it starts no election.
         //
         // An error only ends this loop. `reader.read()` below tries again, and its result decides what happens.
         while let Ok(is_done) = reader.advance() {

@@ -24,8 +24,8 @@ const HELP: &str = "this port serves no web page, only the XML-RPC calls is_lead
 /// Serves an HTTP connection. `prefix` holds the bytes already read from it, and `slot` is its place among the limited
 /// number of client connections.
 pub fn serve(conn: &Connection, prefix: Vec<u8>, slot: &Slot) {
-    // `serve_connection` serves requests until the connection closes. Ignore its error: after a connection failure, the client
-    // cannot get a response.
+    // `serve_connection` serves requests until the connection closes. Ignore its error: after a connection failure, the
+    // client cannot get a response.
     let _ = server::serve_connection(&conn.stream, prefix, &XmlRpcService { conn }, slot);
 }
 

@@ -52,7 +52,6 @@ pub fn sleep_if_restarted() -> Option<Duration> {
     let value = std::env::var(RESTART_DELAY_VAR).ok()?;
     let millis = value.parse().ok()?;
 
-    // `MAX_DOWNTIME` is the longest downtime that a fault may request.
     let delay = Duration::from_millis(millis).clamp(MIN_DOWNTIME, MAX_DOWNTIME);
     thread::sleep(delay);
     Some(delay)

@@ -184,7 +184,7 @@ impl Disk for Os {
 
     /// Continues the log in a new file, which starts with `first_records`.
     fn rotate(&mut self, first_records: &[Record]) -> Result<(), DiskError> {
-        // `Wal::rotate` also takes a state machine (a `Store`), and returns a job that writes a snapshot of it. No
+        // `Wal::rotate` also takes a state machine (a `KvStore`), and returns a job that writes a snapshot of it. No
         // snapshot is wanted here, so pass an empty one and drop the job.
         self.wal.rotate(first_records, KvStore::new())?;
         Ok(())

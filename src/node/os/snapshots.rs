@@ -31,8 +31,8 @@ impl Job {
     }
 }
 
-/// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk (this
-/// `SnapshotReceiver` is not a channel). The thread sends its results to `inbox`, the raft loop's input queue.
+/// Starts the thread `snapshots`, and returns its job queue. `chunk_writer` writes a leader's chunks to disk.
+/// The thread sends its results to `inbox`, the raft loop's input queue.
 pub fn start(chunk_writer: SnapshotReceiver, inbox: Inbox) -> Result<Arc<Queue<Job>>, String> {
     let jobs = Arc::new(Queue::new(MAX_SNAPSHOT_JOBS, MAX_SNAPSHOT_QUEUE_BYTES, Job::memory_size));
 

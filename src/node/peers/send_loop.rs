@@ -139,7 +139,6 @@ impl SendLoop<'_> {
 // The injected faults. If there has been none, `send` only calls `add_to_batch`.
 impl SendLoop<'_> {
     fn send(&mut self, message: Outgoing, faults: LinkFaults) {
-        // `loss_percent` is a percentage.
         let is_dropped = faults.outbound_cut || self.random.below(100) < u64::from(faults.loss_percent);
         if is_dropped {
             // As in a real network, a lost request looks like a request that the peer has not answered.

@@ -11,7 +11,7 @@ use crate::event::repeats::RepeatLimiter;
 use crate::node::limits::CLIENT_EVENTS_PER_SECOND;
 
 pub struct ClientLineLimiter {
-    /// Suppresses and counts repeats. Despite its name, an `RepeatLimiter` works for any text.
+    /// Suppresses and counts repeats.
     repeats: RepeatLimiter,
     window_start: Duration,
     /// The number of lines that `filter` has let through in this window.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 pub struct UninterruptedHeartbeats {
-    /// A longer time without a heartbeat ends the streak.
+    /// A longer time without a heartbeat counts as an interruption.
     max_gap: Duration,
     first_at: Duration,
     last_at: Duration,
@@ -22,7 +22,7 @@ impl UninterruptedHeartbeats {
         self.last_at = now;
     }
 
-    /// Returns `None` if the streak has ended.
+    /// Returns `None` if the heartbeats have been interrupted.
     pub fn started_at(&self, now: Duration) -> Option<Duration> {
         if now <= self.last_at + self.max_gap { Some(self.first_at) } else { None }
     }

@@ -82,7 +82,7 @@ mod tests {
         assert!((1..APPENDS).all(|_| append(&mut nodes, DELAY / 2) == 8));
         assert!((0..APPENDS).all(|_| append(&mut nodes, DELAY / 2) == 4));
 
-        // The followers learn the last commit index after the delay. `Continue` is a step without a new event.
+        // The followers learn the last commit index after the delay.
         let last = nodes[0].log().last().index;
         assert_eq!(nodes.each_ref().map(Raft::commit_index), [last, last - 1, last - 1]);
         assert_eq!(nodes[0].commit_delayed_until(), Some(now + DELAY));

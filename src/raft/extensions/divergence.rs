@@ -58,14 +58,14 @@ impl Raft {
     }
 
     fn compare_logs(&self, request: &AppendEntries) -> Comparison {
-        // `prev_log_matches` is Figure 2's consistency check: this log must contain `prev`.
+        // Figure 2's consistency check: this log must contain `prev`.
         let prev = request.prev;
         if !self.config.rules.prev_log_matches(prev, self.log.id(prev.index)) {
             let is_committed = prev.index <= self.known_committed();
             return if is_committed { Comparison::Diverged(prev) } else { Comparison::LacksPrev };
         }
 
-        // Compare the contents up to `prev`. This log can lack `prev` here only if a puzzle has broken `prev_log_matches`.
+        // Compare the contents up to `prev`. This log lacks `prev` only if a puzzle has broken `prev_log_matches`.
         if let Some(checksum) = request.checksum
             && self.log.has(prev)
             && self.log.checksum(prev.index) != checksum

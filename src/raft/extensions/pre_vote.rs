@@ -101,7 +101,7 @@ impl Raft {
     /// updated this node's stale term.
     pub(in crate::raft) fn retry_pre_vote_soon(&mut self) {
         let max = self.config.heartbeat_interval;
-        self.ready.election_timer = Some(ElectionTimer { min: max / 4, max });
+        self.output.election_timer = Some(ElectionTimer { min: max / 4, max });
     }
 
     /// Steps down if no majority has replied within the minimum election timeout: there may be a new leader.
@@ -122,6 +122,6 @@ impl Raft {
     /// Sets a leader's election timer to fire at the next quorum check. If check-quorum is off, the timer fires once
     /// and is ignored.
     pub(in crate::raft) fn arm_check_quorum(&mut self, delay: Duration) {
-        self.ready.election_timer = Some(ElectionTimer { min: delay, max: delay });
+        self.output.election_timer = Some(ElectionTimer { min: delay, max: delay });
     }
 }

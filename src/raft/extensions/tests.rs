@@ -130,8 +130,8 @@ fn wrong_checksum_at_index_0_is_not_reported_as_a_short_log() {
 }
 
 fn with_checksum(mut request: Body, checksum: u32) -> Body {
-    let Body::AppendEntries { checksum: sum, .. } = &mut request else { panic!("{request:?}") };
-    *sum = Some(checksum);
+    let Body::AppendEntries { checksum: request_checksum, .. } = &mut request else { panic!("{request:?}") };
+    *request_checksum = Some(checksum);
     request
 }
 
@@ -236,11 +236,11 @@ fn snapshot_of_committed_entries_is_acknowledged_only_with_their_checksum() {
     let checksum = start_with_two_entries().log().checksum(2);
     let matched = Body::Matched { index: 2, round: 0 };
 
-    for (sum, reply) in [(checksum, matched), (checksum + 1, Body::Refused { disk: DiskId(2) })] {
+    for (snapshot_checksum, reply) in [(checksum, matched), (checksum + 1, Body::Refused { disk: DiskId(2) })] {
         let mut raft = start_with_two_entries();
         raft.restore_committed(EntryId::new(2, 1), checksum);
 
-        let meta = SnapshotMeta { last: EntryId::new(2, 1), checksum: sum, ..LEADER_SNAPSHOT };
+        let meta = SnapshotMeta { last: EntryId::new(2, 1), checksum: snapshot_checksum, ..LEADER_SNAPSHOT };
         assert_eq!(step(&mut raft, chunk_of(meta, "語")).sent_to_peer, [reply]);
     }
 }
@@ -272,9 +272,9 @@ fn without_the_comparison_any_snapshot_is_accepted() {
 fn entries_after_a_snapshot_are_kept_only_if_its_checksum_matches() {
     let checksum = start_with_two_entries().log().checksum(1);
 
-    for (sum, last_index) in [(checksum, 2), (checksum + 1, 1)] {
+    for (snapshot_checksum, last_index) in [(checksum, 2), (checksum + 1, 1)] {
         let mut raft = start_with_two_entries();
-        let meta = SnapshotMeta { last: EntryId::new(1, 1), checksum: sum, ..LEADER_SNAPSHOT };
+        let meta = SnapshotMeta { last: EntryId::new(1, 1), checksum: snapshot_checksum, ..LEADER_SNAPSHOT };
 
         step(&mut raft, chunk_of(meta, "語"));
         step(&mut raft, Input::SnapshotStored { meta, identity: Identity::default(), covers_committed: true });

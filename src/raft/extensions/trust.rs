@@ -22,12 +22,12 @@ impl Raft {
     /// Returns the handshake line that this node sends on each connection, and again whenever it changes.
     ///
     /// Suppose that a node loses its disk, and grants a vote with an empty log. Its peers ignore the vote. The node is
-    /// then readmitted, and its hello names that entry in `disk.since`. If the vote arrived after this new hello, the
-    /// peers would count it. So the program that runs `Raft` must follow two rules:
+    /// then readmitted, and its hello names that entry in `disk.readmitted_by`. If the vote arrived after this new
+    /// hello, the peers would count it. So the program that runs `Raft` must follow two rules:
     ///
     /// 1. **The messages of a step belong to the hello from before that step.** Announce a changed hello only after the
     ///    step is synced, and its messages are sent.
-    /// 2. If a message is still queued when a hello with a newer `disk.since` is sent, drop the message.
+    /// 2. If a message is still queued when a hello with a newer `disk.readmitted_by` is sent, drop the message.
     pub fn hello(&self) -> Hello {
         self.trust.hello()
     }
@@ -60,11 +60,11 @@ impl Raft {
             SenderTrust::Replaced => {
                 // The peer has returned with another disk, and is trusted, for example because that disk was
                 // readmitted. Drop the queued replies: a vote for the old process must not elect the new one.
-                self.ready.messages.retain(|(to, message)| *to != peer || message.body.kind() != Kind::Answer);
+                self.output.messages.retain(|(to, message)| *to != peer || message.body.kind() != Kind::Answer);
                 true
             }
-            SenderTrust::Untrusted { error: complaint, registered_disk } => {
-                if let Some(error) = complaint {
+            SenderTrust::Untrusted { error, registered_disk } => {
+                if let Some(error) = error {
                     self.report_repeated_error(&error);
                 }
                 if let Some(disk) = registered_disk {
@@ -180,7 +180,6 @@ impl Raft {
         }
 
         if let Some(command) = self.disks_to_register() {
-            // `RegisterDisks` labels the entry as a disk registration in the line that the node prints.
             self.append_internal_entry(command, Source::RegisterDisks);
         }
     }
@@ -218,9 +217,8 @@ impl Raft {
             return;
         };
 
-        self.ready.records.push(Record::Identity(self.identity().clone()));
+        self.output.records.push(Record::Identity(self.identity().clone()));
         for (peer, disk) in readmitted_nodes {
-            // `disk.since` is the entry that has readmitted the peer.
             self.report(EventKind::Readmitted { peer, by: disk.readmitted_by, disk: disk.id });
             self.reset_progress(peer);
         }

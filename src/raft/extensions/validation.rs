@@ -30,7 +30,6 @@ impl Raft {
         // `check_sender` can judge by the handshake alone. A message is extra evidence of what the sender's log holds.
         let is_trusted = self.check_sender(hello, Some(&message));
 
-        // `filter_untrusted` is a filter: it returns the message if the sender is trusted, and `None` otherwise.
         let trusted_message = self.config.rules.filter_untrusted(message, is_trusted);
         let Some(message) = trusted_message else { return };
 

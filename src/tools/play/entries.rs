@@ -5,8 +5,8 @@
 //! in the entry with index 2 and term 1.
 //!
 //! A line about a range of entries shows only the first and the last id, as in `COMMIT 5@1..8@3`. To tell whether that
-//! includes `6@1`, [`EntryTracker`] remembers where each term begins. If the leader of term 3 was elected with a log that
-//! ended at `6@1`, then every log that contains `8@3` looks like this:
+//! includes `6@1`, [`EntryTracker`] remembers where each term begins. If the leader of term 3 was elected with a log
+//! that ended at `6@1`, then every log that contains `8@3` looks like this:
 //!
 //! ```text
 //! index   5   6 | 7   8
@@ -176,8 +176,8 @@ fn whole_text_of_single_entry(event: &Event) -> Option<&EntryText> {
     if first == last && shows_whole_command(last_text) { Some(last_text) } else { None }
 }
 
-/// Returns true for an appended string (`Text`) or another command (`Formatted`) that is shown in full. The remaining cases
-/// are a no-op, and a long command that is abbreviated.
+/// Returns true for an appended string (`Text`) or another command (`Formatted`) that is shown in full. The remaining
+/// cases are a no-op, and a long command that is abbreviated.
 fn shows_whole_command(text: &EntryText) -> bool {
     matches!(text, EntryText::Text(_) | EntryText::Formatted(_))
 }

@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn moves_count_from_the_goal_until_it_is_reached() {
         let lab = "lab 3 pre-vote=off\n";
-        // The columns are the story, the expected `reached`, and the expected `moves` (0 to skip that check).
+        // The columns are the story, the expected `moves_to_reach`, and the expected `moves` (0 to skip that check).
         for (text, reached, moves) in [
             ("goal 9 see 1: LEADER STATE\ntimer 1\ndeliver 1->2\ndeliver 2->1\ntimer 1", Some(3), 4),
             // The goal is reached before `deliver` has delivered all messages.

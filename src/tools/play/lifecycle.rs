@@ -116,7 +116,7 @@ impl VirtualCluster {
     fn start(&mut self, id: NodeId) -> Result<(), String> {
         self.now += self.step_duration;
         let now = self.now;
-        let window = self.limits;
+        let limits = self.limits;
 
         let node = self.node(id);
         if node.raft.is_some() {
@@ -130,7 +130,7 @@ impl VirtualCluster {
 
         let snapshot_meta = node.snapshot.as_ref().map(|snapshot| snapshot.meta);
         let (mut raft, ready) = Raft::new(node.config.clone(), node.synced.clone(), snapshot_meta, now);
-        raft.set_limits(window);
+        raft.set_limits(limits);
         node.raft = Some(raft);
         node.config.new_disk = false;
 
@@ -228,8 +228,8 @@ impl VirtualCluster {
     pub fn hello(&mut self, id: NodeId) -> Hello {
         let VirtualNode { config, synced, .. } = self.node(id);
 
-        // If the log has a record of this very disk, send that: its `readmitted_by` is the entry that has readmitted the node,
-        // if the disk has replaced a lost one. Otherwise the hello has only the disk's id.
+        // If the log has a record of this very disk, send that: its `readmitted_by` is the entry that has readmitted
+        // the node, if the disk has replaced a lost one. Otherwise the hello has only the disk's id.
         let disk = match synced.identity.disks.get(&id) {
             Some(recorded) if recorded.id == config.disk => *recorded,
             _ => Disk { id: config.disk, readmitted_by: EntryId::ZERO },

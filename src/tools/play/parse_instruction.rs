@@ -167,7 +167,6 @@ fn parse_key_write<C>(command: &str, arguments: &str, members: Members) -> Resul
 
     let kind = if command == "put" { WriteKind::Put } else { WriteKind::Append };
     let key = strings.remove(0);
-    // `legacy_quoting` selects a legacy quoting format, which new writes do not use.
     let write = KeyWrite { kind, key, values: strings, legacy_quoting: false };
     Ok(Instruction::Write(node, Command::Write { session: None, write: write.into() }))
 }

@@ -1,8 +1,8 @@
 //! Records which messages and client requests belong to each part of a story, so that the web page can draw them.
 //!
-//! A story *stops* at each comment and each question. The *traffic* of a line is what has happened since the stop before
-//! the last command, together with the messages and requests that were still pending at that stop. Two stops without a
-//! command between them therefore have the same traffic.
+//! A story *stops* at each comment and each question. The *traffic* of a line is what has happened since the stop
+//! before the last command, together with the messages and requests that were still pending at that stop. Two stops
+//! without a command between them therefore have the same traffic.
 
 use std::collections::BTreeMap;
 

@@ -169,7 +169,7 @@ fn a_string_is_found_inside_a_range_of_entries() {
     ));
     assert_eq!((run.error.clone(), run.failed_claims()), (None, Vec::new()));
     let evidence = |claim: &str| {
-        // `content` is the kind of a line. For a claim, `finding` refers to the log lines that decide it.
+        // For a claim, `finding` refers to the log lines that decide it.
         let indexes = run.lines.iter().find_map(|line| match &line.content {
             LineContent::Claim { text, finding, .. } if text == claim => Some(finding.lines().collect::<Vec<_>>()),
             _ => None,
