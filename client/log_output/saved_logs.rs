@@ -136,7 +136,6 @@ fn to_failure(error: LogReadError) -> Failure {
 }
 
 fn no_lines_in_files_error(logs: &Logs) -> String {
-    // `lost_newlines_at` locates text whose newlines were lost.
     if let Some(place) = logs.lost_newlines_at {
         let location = logs.format_place(place);
         return format!("{location} has no newlines, and no marks that show where the lines end; {SAVE_HINT}");

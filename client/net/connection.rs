@@ -1,7 +1,7 @@
 //! A TCP connection to a single node, with timeouts on all operations.
 //!
 //! The protocol is text. Each [`Request`] is one line, and each line of a reply is one [`Answer`]. Every error is a
-//! [`NoAnswer`]: its field `kind` is the kind of error, and `message` is the message for the user.
+//! [`NoAnswer`], which has a kind and a message for the user.
 //!
 //! [`Connection::request`], or `send` and then `receive`, blocks until the reply arrives, and a timeout is an error.
 //! [`Connection::poll`] is for a caller that has other work too: after a timeout, the next call continues.
@@ -23,7 +23,8 @@ use crate::os::thread::start_thread;
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
-/// The start of the message of a [`resource_error`]. The web server recognizes it in a `Failure`, which has only a text.
+/// The start of the message of a [`resource_error`]. The web server recognizes it in a `Failure`, which has only a
+/// text.
 const RESOURCE_ERROR_PREFIX: &str = "this program has run out of resources";
 /// The error codes for too many open files: `WSAEMFILE`, or `ENFILE` and `EMFILE`. They have no `ErrorKind`.
 const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[10024] } else { &[23, 24] };

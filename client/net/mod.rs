@@ -1,8 +1,8 @@
 //! Sends requests to nodes.
 //!
-//! - Requests: `connection` connects to one node, and `stream` adds timeouts to the socket. `cluster_connection` finds the leader.
-//!   `writer` performs exactly-once writes, and `pagination` reads paginated responses. `status` polls all nodes, and
-//!   `faults` injects and removes faults.
+//! - Requests: `connection` connects to one node, and `stream` adds timeouts to the socket. `cluster_connection` finds
+//!   the leader. `writer` performs exactly-once writes, and `pagination` reads paginated responses. `status` polls all
+//!   nodes, and `faults` injects and removes faults.
 //! - Messages for the user: `explain` describes why a request is pending or has failed, and `advice` suggests a fix.
 //!   `write_errors` says whether a failed write may still be committed, and `local_copy` says how stale a read is.
 

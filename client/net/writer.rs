@@ -94,8 +94,8 @@ impl Writer {
     }
 
     /// Sends the queued changes, and waits until at least one is committed. Appends the committed changes to
-    /// `committed`. Some may have been appended even if the result is an error. After [`Failure::WriteRejected`], the refused
-    /// change is no longer pending, and the next call waits for the others.
+    /// `committed`. Some may have been appended even if the result is an error. After [`Failure::WriteRejected`], the
+    /// refused change is no longer pending, and the next call waits for the others.
     pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
         // Restart the timeout, because the caller may have been blocked on its own I/O since the last call.
         self.connection.restart_timeout();
@@ -205,7 +205,7 @@ impl Writer {
         self.changes.pending_count()
     }
 
-    /// Returns a second connection with the same target (`route.whom`), for reads.
+    /// Returns a second connection with the same target, for reads.
     pub fn new_connection(&self) -> ClusterConnection {
         ClusterConnection::new(&self.connection.options, self.connection.route.target)
     }

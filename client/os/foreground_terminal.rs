@@ -1,6 +1,6 @@
 //! Reads the terminal only while this program is the foreground job. A read in the background, for example after Ctrl-Z
-//! and `bg`, would suspend the program and its nodes with SIGTTIN. A blocking read could not notice such a move, so this
-//! module polls.
+//! and `bg`, would suspend the program and its nodes with SIGTTIN. A blocking read could not notice such a move, so
+//! this module polls.
 //!
 //! This works only on Linux. On macOS, the program cannot detect that it is in the background, so it is suspended until
 //! the user runs `fg`.

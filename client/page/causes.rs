@@ -47,7 +47,7 @@ fn key_for_cause(event: &Event, cause_ref: CauseRef) -> Json {
     let CauseRef { cause, entries: log_indexes } = cause_ref;
 
     // `Cause::Denied` stands for both a vote and a pre-vote, but a node denies them for different reasons. So a denied
-    // pre-vote gets a key of its own, and no arrow joins the two. The voter logs the event `Denied`, and the candidate
+    // pre-vote gets a key of its own, and no arrow joins the two. The voter logs `VoteDenied`, and the candidate
     // logs `DenialReceived`.
     let is_pre_vote = matches!(
         event.kind,

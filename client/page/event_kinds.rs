@@ -48,7 +48,8 @@ pub fn kind_members(kind: &EventKind) -> Members {
             timerLeft: why.timer_left().map(millis),
         },
 
-        // Elections. The voter logs `VoteGranted` or `VoteDenied`, and the candidate logs `VoteReceived` or `DenialReceived`.
+        // Elections. The voter logs `VoteGranted` or `VoteDenied`, and the candidate logs `VoteReceived` or
+        // `DenialReceived`.
         EventKind::VotedForItself { votes, size } => members! { kind: "voteSelf", votes: *votes as u64, size: *size },
         EventKind::VoteGranted { pre_vote, to: candidate, .. } => {
             members! { kind: "granted", pre: *pre_vote, peer: *candidate }

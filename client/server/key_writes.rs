@@ -62,7 +62,6 @@ fn parse_write(key: &str, body: &[u8]) -> Result<KeyWrite, String> {
     let Some(kind) = kind else { return Err(r#""type" is missing"#.to_string()) };
     let Some(values) = values else { return Err(r#""value" is missing"#.to_string()) };
 
-    // `legacy_quoting: true` is only for log entries from the first release, which quoted strings differently.
     Ok(KeyWrite { kind, key: key.into(), values, legacy_quoting: false })
 }
 

@@ -56,7 +56,7 @@ pub fn solution_explanation(level_name: &str) -> Option<&'static str> {
 #[derive(Debug)]
 pub struct Level {
     pub name: &'static str,
-    /// The level's commands, including its goals. A [`Line`] has the text (`text`) and its parsed form (`instruction`).
+    /// The level's commands, including its goals.
     commands: Vec<Line>,
 }
 
@@ -96,7 +96,7 @@ pub fn find_level(story: &str) -> Result<Level, String> {
     Err(explain_difference(&closest, &story_commands))
 }
 
-/// Parses a story, and returns all lines except comments (`Comment`) and multiple-choice questions.
+/// Parses a story, and returns all lines except comments and multiple-choice questions.
 fn parse_commands(story: &str) -> Vec<Line> {
     let mut lines = Story::parse(story).lines;
     lines.retain(|line| !matches!(line.instruction, Instruction::Comment(_) | Instruction::Question(..)));

@@ -246,8 +246,8 @@ impl<C> Requests<C> {
                 pending.respond_and_log(Answer::error(ErrorCode::Busy, &text), format!("refused: {reason}"))
             }
 
-            // Only a `readmit` can get the last two refusals. `NotRefused` means that there is nothing to readmit,
-            // because the leader is not ignoring any messages from `node`.
+            // Only a `readmit` can get the last two refusals. There is nothing to readmit if the leader is not ignoring
+            // any messages from `node`.
             Refusal::NothingToReadmit { node } => {
                 // The members are numbered from 1 to the cluster size.
                 let is_member = node.0 <= self.cluster.size();

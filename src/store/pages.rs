@@ -15,8 +15,8 @@ use crate::types::{EntryId, Index, LOG_KEY};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPage {
     pub strings: Vec<(EntryId, Arc<str>)>,
-    /// The log index at which the next page starts. Greater than [`KvStore::last_applied`] if this is currently the last
-    /// page.
+    /// The log index at which the next page starts. Greater than [`KvStore::last_applied`] if this is currently the
+    /// last page.
     pub next: Index,
 }
 

@@ -39,8 +39,8 @@ use crate::types::{ClientId, EntryId, Index, Session};
 pub struct SessionState {
     /// The sequence number of the last request that was applied, or rejected by a size limit.
     pub last_seq: u64,
-    /// The entries that handled the most recent requests, oldest first, and at most [`MAX_CACHED_RESULTS`]. They serve as
-    /// the cached results, because the answer to a write is the id of its entry.
+    /// The entries that handled the most recent requests, oldest first, and at most [`MAX_CACHED_RESULTS`]. They serve
+    /// as the cached results, because the answer to a write is the id of its entry.
     pub results: VecDeque<EntryId>,
     /// The indexes of those entries in `results` whose result was [`Applied::Full`]: a size limit rejected the write.
     pub rejected_as_full: BTreeSet<Index>,

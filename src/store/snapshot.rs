@@ -17,17 +17,17 @@
 //! end lines=13 crc=c693b994
 //! ```
 //!
-//! - The header gives the last included entry (`last`), and one checksum over all log entries up to it (`checksum`). Client
+//! - The header gives the last included entry (`last`), and one checksum over all log entries up to it (`sum`). Client
 //!   sessions last used at or before the index `evicted` have been dropped. The other fields count the *items* of each
 //!   kind. The items follow in the same order, sorted within each kind.
 //! - The `cluster` line gives the cluster's random id. It is absent (`clusters=0`) until an entry has set that id.
 //! - A `disk` line gives the id of the data directory that a node must use. If the node was readmitted after losing its
-//!   data, `readmitted_by` is the entry that readmitted it. Otherwise it is `0@0`.
+//!   data, `since` is the entry that readmitted it. Otherwise it is `0@0`.
 //! - The store maps keys to lists of strings. The `string` lines hold the list of the special key `log`, each string
 //!   with the entry that added it.
-//! - In a `key` line, `last_write` is the last entry that changed the list.
+//! - In a `key` line, `changed` is the last entry that changed the list.
 //! - A `session` line holds the state that detects one client's retries. `last` is the last sequence number, and `used`
-//!   is the index of the last entry that used the session. The cached results (`results` in the code) follow, oldest
+//!   is the index of the last entry that used the session. The cached results follow, oldest
 //!   first. Each is the entry that applied the request, with the prefix `full=` if a size limit rejected it.
 //! - The last line gives the number of lines, including itself, and the CRC-32 of all preceding lines.
 //!
@@ -72,7 +72,7 @@ const _: () = assert!(MAX_CACHED_RESULTS * MAX_RESULT_BYTES + LINE_OVERHEAD_BYTE
 pub enum SnapshotError {
     /// The input could not be read.
     Io(io::Error),
-    /// The snapshot is malformed. `line` starts at 1, and `why` describes the problem.
+    /// The snapshot is malformed. `line` starts at 1, and `reason` describes the problem.
     Corrupt { line: u64, reason: String },
 }
 
@@ -87,8 +87,8 @@ impl fmt::Display for SnapshotError {
 
 impl std::error::Error for SnapshotError {}
 
-/// Writes a snapshot of `store`, whose last applied entry must be `last`. `checksum` is the log's running checksum up to
-/// that entry. Does not sync.
+/// Writes a snapshot of `store`, whose last applied entry must be `last`. `checksum` is the log's running checksum up
+/// to that entry. Does not sync.
 pub fn write(store: &KvStore, last: EntryId, checksum: u32, out: &mut impl Write) -> io::Result<SnapshotMeta> {
     assert_eq!(store.last_applied(), last.index, "the store is not the one through {last}");
 

@@ -51,11 +51,10 @@ fn append(session: Option<Session>, text: &str) -> Command {
 
 fn write_command(session: Option<Session>, kind: WriteKind, key: &str, values: &[&str]) -> Command {
     let values = values.iter().map(|value| (*value).into()).collect();
-    // `legacy_quoting` would select the legacy string quoting.
     Command::Write { session, write: Arc::new(KeyWrite { kind, key: key.into(), values, legacy_quoting: false }) }
 }
 
-/// Returns the first command of a log. `Names` registers the cluster id and the id of node 1's data directory (disk).
+/// Returns the first command of a log. It registers the cluster id and the id of node 1's data directory (disk).
 fn register_disk(disk: u64) -> Command {
     let disks = BTreeMap::from([(NodeId(1), DiskId(disk))]);
     Command::RegisterDisks(DiskRegistration { cluster: Some(ClusterId(disk)), disks }.into())

@@ -23,7 +23,7 @@ impl Fixture {
     }
 
     fn set_cluster_id(&mut self) {
-        // A `Names` entry registers the cluster id and the nodes' disk ids.
+        // A `RegisterDisks` entry registers the cluster id and the nodes' disk ids.
         let names = DiskRegistration { cluster: Some(ClusterId(1)), disks: BTreeMap::new() };
         assert_eq!(self.apply(Command::RegisterDisks(names.into())), Applied::Noop);
     }
@@ -259,7 +259,6 @@ fn total_size_is_limited_and_shrinking_a_list_frees_space() {
         lists += 1;
     }
     let list_size = memory_size("list 100", MAX_VALUES, 0);
-    // `MAX_STORE_BYTES` is the store's memory limit.
     assert!(lists.abs_diff(MAX_STORE_BYTES / list_size) <= 1, "{lists} lists of empty strings, {list_size} bytes each");
     let is_full = |applied| matches!(applied, Applied::Full { .. });
     assert!(is_full(fixture.write(WriteKind::Append, "list 1", &empty)));
@@ -334,7 +333,6 @@ fn rejected_append_consumes_its_sequence_number() {
     }
     let forgotten = fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]);
     assert_eq!(forgotten, Applied::ResultForgotten, "the cached result was dropped");
-    // `full` lists the cached writes that were rejected for lack of space.
     assert!(fixture.store.session_states()[&client].rejected_as_full.is_empty());
 }
 

@@ -41,7 +41,6 @@ impl<'a> Fields<'a> {
         let Some(value) = self.value(name) else { return Ok(None) };
         match T::read(value) {
             Some(parsed) => Ok(Some(parsed)),
-            // `T::EXPECTED` describes the expected format.
             None => Err(self.tokens.expected(name, T::EXPECTED, value)),
         }
     }

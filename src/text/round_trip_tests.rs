@@ -64,7 +64,7 @@ pub fn assert_canonical(lines: &[&str], reencode: impl Fn(&str) -> Option<String
 }
 
 fn with_longer_strings(line: &str, random: &mut Random) -> String {
-    // `QuoteScanner` is a scanner that tracks whether a character is inside a quoted string.
+    // `QuoteScanner` tracks whether a character is inside a quoted string.
     let (mut scanner, mut inside, mut longer) = (QuoteScanner::default(), false, String::new());
     for c in line.chars() {
         let was_inside = std::mem::replace(&mut inside, scanner.step(c));

@@ -6,9 +6,9 @@
 //!
 //! **Registration.** Each data directory (a *disk*) has a random id. A node presents this id in its *hello*, the
 //! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1): the
-//! leader appends an entry that *registers* them (`Command::RegisterDisks`). The first such entry also gives the cluster an id.
-//! From then on, a node is trusted only with the disk last registered for it. Messages from an untrusted node change
-//! no persistent state, and are normally answered with a *refusal* that names the registered disk.
+//! leader appends an entry that *registers* them (`Command::RegisterDisks`). The first such entry also gives the
+//! cluster an id. From then on, a node is trusted only with the disk last registered for it. Messages from an untrusted
+//! node change no persistent state, and are normally answered with a *refusal* that names the registered disk.
 //!
 //! **Readmission.** On an operator's request, the leader appends a *Readmit* entry, which registers a new disk in place
 //! of a lost one. It must be committed by a majority of the cluster without the affected node. The lost data then no
@@ -22,7 +22,7 @@
 //! 2. node_3 loses its data, and restarts with disk B. Its peers ignore it, and send it refusals that name A.
 //! 3. The leader appends the Readmit 7@2 for B. While that entry is *pending*, that is, not known to be committed, a
 //!    node that has it trusts neither B nor A (which might still be restored). `registry.rs` has two exceptions.
-//! 4. 7@2 is committed. B is now the registered disk, and its field `since` is 7@2. node_3 is trusted again, but may
+//! 4. 7@2 is committed. B is now the registered disk, and its `readmitted_by` is 7@2. node_3 is trusted again, but may
 //!    vote only from term 3 on, because it may have voted with A in term 2.
 //!
 //! # The files
@@ -80,7 +80,7 @@ pub(crate) enum SenderTrust {
     Trusted,
     /// The sender is trusted, but with another disk than before. Queued replies to its old process must be dropped.
     Replaced,
-    /// The sender is not trusted. `error` is an error message to log. `registered_disk` is the sender's registered disk, if
+    /// The sender is not trusted. `error` is a message to log. `registered_disk` is the sender's registered disk, if
     /// the caller must send a refusal.
     Untrusted {
         error: Option<String>,
@@ -116,7 +116,7 @@ impl Trust {
 
     /// Returns the hello that this node sends as the first line of each connection.
     pub fn hello(&self) -> Hello {
-        // If the current disk is the registered one, use the registration, because it also has the right `since`.
+        // If the current disk is the registered one, use the registration, which also has the right `readmitted_by`.
         let disk = match self.identity.disks.get(&self.local.node) {
             Some(registered) if registered.id == self.local.disk.id => *registered,
             _ => self.local.disk,

@@ -76,7 +76,7 @@ impl Registry<'_> {
         }
     }
 
-    /// Returns the contents of the `Names` entries, which register disks, oldest first.
+    /// Returns the contents of the `RegisterDisks` entries, oldest first.
     fn disk_registrations(&self) -> impl Iterator<Item = &DiskRegistration> {
         self.registrations.values().filter_map(|entry| match &entry.command {
             Command::RegisterDisks(registration) => Some(registration.as_ref()),

@@ -1,4 +1,4 @@
-//! The running checksum (`checksum`) of a log, with which nodes and tools compare logs.
+//! The running checksum of a log, with which nodes and tools compare logs.
 //!
 //! It is the CRC-32 of the index, term and content of all entries so far. If two logs have the same checksum at an
 //! index, they almost certainly match up to that index.
@@ -20,7 +20,7 @@ pub enum Content<'a> {
     Formatted(&'a str),
 }
 
-/// Extends the running checksum `checksum` by one entry, and returns the new checksum.
+/// Extends the running checksum by one entry, and returns the new checksum.
 pub fn chain(checksum: u32, id: EntryId, content: Content) -> u32 {
     // The kind keeps an appended string from having the same checksum as a command that is spelled the same.
     let (kind_byte, text) = match content {

@@ -24,7 +24,7 @@ pub const VALUE_BYTES: usize = 64;
 /// An entry is *encoded* as a line of text, both on disk and on the network (the *wire*). This is an upper bound on the
 /// size of that line without its strings: index, term, session and keywords.
 const OVERHEAD_BYTES: usize = 112;
-/// An upper bound on the encoded size of one id in [`Names`]: ` cluster=` or ` node_1=`, followed by 16 digits.
+/// An upper bound on the encoded size of one id in [`DiskRegistration`]: ` cluster=` or ` node_1=`, then 16 digits.
 const ID_FIELD_BYTES: usize = 32;
 
 /// An entry of the replicated log.
@@ -39,7 +39,7 @@ pub struct Entry {
 pub enum Command {
     /// The first entry of a leader's term. Committing it also commits the entries of earlier terms (§5.4.2, §8).
     Noop,
-    /// Registers ("names") the *disks* of nodes, that is, the random ids of their data directories. This lets the
+    /// Registers the *disks* of nodes, that is, the random ids of their data directories. This lets the
     /// cluster detect a node that has lost its data.
     ///
     /// It is otherwise a no-op. A leader appends it in place of `Noop`, or later in its term when an unregistered node
@@ -62,7 +62,7 @@ pub struct KeyWrite {
     pub kind: WriteKind,
     pub key: Arc<str>,
     pub values: Vec<Arc<str>>,
-    /// True if the strings use *plain* quoting: that of the first release, which escaped fewer characters. An old entry
+    /// True if the strings use the legacy quoting, which escapes fewer characters. An old entry
     /// must keep its quoting when it is encoded again, because the log's checksum covers the quoted strings.
     pub legacy_quoting: bool,
 }
@@ -80,7 +80,7 @@ str_enum! {
 /// The payload of [`Command::RegisterDisks`]: the disk ids of the nodes that no earlier entry has registered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DiskRegistration {
-    /// The cluster id. Only the first `Names` of a log has one.
+    /// The cluster id. Only the first registration of a log has one.
     pub cluster: Option<ClusterId>,
     pub disks: BTreeMap<NodeId, DiskId>,
 }

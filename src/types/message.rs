@@ -59,7 +59,7 @@ pub enum Body {
     /// - `heartbeat` (extension): set if the heartbeat timer triggered the message, so that the receiver can log it.
     /// - `round` (extension, thesis §6.4): a counter that the reply echoes. Before it serves a read, the leader needs
     ///   replies to messages that it sent after the read arrived, and it recognizes them by their round.
-    /// - `sum` (extension): the checksum of the leader's log up to and including `prev`. A peer may omit it.
+    /// - `checksum` (extension): the checksum of the leader's log up to and including `prev`. A peer may omit it.
     AppendEntries {
         prev: EntryId,
         commit: Index,
@@ -183,7 +183,7 @@ impl Message {
         size_of::<Message>() + payload_bytes
     }
 
-    /// Returns a copy without the log checksum (`sum`) of an AppendEntries.
+    /// Returns a copy without the log checksum of an AppendEntries.
     pub fn without_checksum(&self) -> Message {
         let mut message = self.clone();
         if let Body::AppendEntries { checksum, .. } = &mut message.body {

@@ -18,8 +18,8 @@ pub enum Record {
     Truncate { from: Index },
     /// Replaces the *identity*: the cluster id, and the id of each node's data directory.
     Identity(Identity),
-    /// The first record of a new WAL file. The file continues the Raft log after entry `id`, and `checksum` is the checksum
-    /// of all entries up to that one.
+    /// The first record of a new WAL file. The file continues the Raft log after entry `id`, and `checksum` covers
+    /// all entries up to that one.
     ///
     /// A snapshot that ends at `id` can then replace the older files. So that nothing else is lost with them, the term,
     /// the vote, the identity and the entries after `id` are written again, in the same write as this record.
@@ -73,7 +73,7 @@ impl Persistent {
         id == self.base || self.entry(id.index).is_some_and(|entry| entry.id == id)
     }
 
-    /// Discards the entries up to and including `id`, which a snapshot now covers. `checksum` is the checksum up to `id`.
+    /// Discards the entries up to and including `id`, which a snapshot now covers. `checksum` covers the same entries.
     pub fn compact(&mut self, id: EntryId, checksum: u32) {
         assert!(self.has(id), "a snapshot must end inside the log ({}..{}), but ends at {id}", self.base, self.last());
 

@@ -52,7 +52,8 @@ impl SimDisk {
     }
 }
 
-/// Returns the log of another cluster: a `Names` entry, which registers `disk_ids`, and a random number of no-ops.
+/// Returns the log of another cluster: a `RegisterDisks` entry, which registers `disk_ids`, and a random number of
+/// no-ops.
 fn foreign_log(disk_ids: &BTreeMap<NodeId, DiskId>, rng: &mut Random) -> Vec<Record> {
     // Any random number will do as the cluster id, so reuse the first disk id.
     let cluster = disk_ids.values().next().map(|first_disk| ClusterId(first_disk.0));

@@ -4,9 +4,9 @@
 //! Each disk therefore has a random id, and the log *registers* one disk id per node. To register a replacement, an
 //! operator has the cluster commit a Readmit entry.
 //!
-//! A `Disk` is such a registration: the disk id, and in `readmitted_by` the id of the Readmit entry. For a node that was never
-//! readmitted, `readmitted_by` is `EntryId::ZERO`. A node's *identity* is its record of the cluster id and of all
-//! registrations. It follows the committed entries, so a node that lags behind may have old registrations, or none.
+//! A `Disk` is such a registration: the disk id, and in `readmitted_by` the id of the Readmit entry. For a node that
+//! was never readmitted, `readmitted_by` is `EntryId::ZERO`. A node's *identity* is its record of the cluster id and of
+//! all registrations. It follows the committed entries, so a node that lags behind may have old registrations, or none.
 
 use crate::types::{Command, Disk, EntryId, Hello, NodeId};
 
@@ -44,8 +44,8 @@ impl SimDisk {
     }
 
     /// Returns true if this node trusts each of `disks`, and no Readmit entry is about to change that. The liveness
-    /// check expects progress from part of the cluster only if this holds. It ignores `readmitted_by`, because a readmitted
-    /// node may not have applied its readmission yet.
+    /// check expects progress from part of the cluster only if this holds. It ignores `readmitted_by`, because a
+    /// readmitted node may not have applied its readmission yet.
     pub fn trusts_disk_ids(&self, disks: &[SimDisk]) -> bool {
         if self.has_uncommitted_readmit() {
             return false;

@@ -136,7 +136,8 @@ impl SimDisk {
         self.log_files.retain(|file| !recovered.files_to_remove.contains(&file.number));
         self.snapshots.retain(|file| file.number >= snapshot_number);
 
-        // Recovery has chosen the file `active_file_number` for further writes, and this disk always writes to its last file.
+        // Recovery has chosen the file `active_file_number` for further writes, and this disk always writes to its last
+        // file.
         let file = match self.log_files.last_mut() {
             Some(file) if file.number == recovered.active_file_number => file,
             _ => {

@@ -33,7 +33,7 @@ pub fn run_once(bug: Mutant, process: &mut RaftLoop<SimIo>) -> Result<(), DiskEr
         edit_step(bug, step, &replica.raft);
     }
 
-    // Put the old state machine (`state_machine`) back, as if the installed snapshot had not been loaded.
+    // Put the old state machine back, as if the installed snapshot had not been loaded.
     if let Some(old_store) = store_to_restore
         && operations.iter().any(installs_snapshot)
     {

@@ -179,7 +179,7 @@ impl World {
     }
 }
 
-/// A hello's `since` is the entry that has readmitted the sender. A node with that entry has reached its term, and may
+/// A hello names the entry that has readmitted the sender. A node with that entry has reached its term, and may
 /// vote only in later ones. So a lower term proves that the message is from before the readmission.
 fn check_not_older_than_hello(message: &Message, hello: &Hello) -> CheckResult {
     let since = hello.disk.readmitted_by;

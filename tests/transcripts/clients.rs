@@ -78,7 +78,6 @@ impl Interpreter {
         let (key, values) = strings.split_first().ok_or("expected a key")?;
 
         let values = values.iter().map(|value| value.as_str().into()).collect();
-        // `legacy_quoting` would select the string quoting of the first release.
         let write = KeyWrite { kind, key: key.as_str().into(), values, legacy_quoting: false };
         let command = Command::Write { session, write: write.into() };
 

@@ -3,8 +3,8 @@
 //! An [`Event`] is a log line in structured form, and its `kind` is what the line reports. A *falsification* makes one
 //! statement of the line wrong, such as the candidate in a line about a granted vote.
 //!
-//! In the example lines below, `5@2` is the entry with index 5 and term 2. A `checksum` is a checksum of the Raft log, and
-//! is falsified by inverting its bits: `!sum`.
+//! In the example lines below, `5@2` is the entry with index 5 and term 2. `sum=` is a checksum of the Raft log, and
+//! is falsified by inverting its bits: `!checksum`.
 
 use crate::event::{EntryText, Event, EventKind, Source, Span};
 use crate::types::{EntryId, NodeId};
@@ -57,7 +57,8 @@ fn falsify_start(kind: EventKind) -> Vec<NamedFact> {
 fn falsify_vote_or_heartbeat(kind: EventKind) -> Vec<NamedFact> {
     let mut facts = Vec::new();
     match kind {
-        // `VOTE granted to node_1`. `pre_vote: false` selects real votes, as opposed to the trial votes before an election.
+        // `VOTE granted to node_1`. `pre_vote: false` selects real votes, as opposed to the trial votes before an
+        // election.
         EventKind::VoteGranted { pre_vote: false, to: candidate, term } => {
             for wrong_node in other_nodes(candidate) {
                 facts.push(("granted to", EventKind::VoteGranted { pre_vote: false, to: wrong_node, term }));

@@ -173,7 +173,7 @@ impl Interpreter {
         self.output.push(format!("{id} lists: {list}"));
     }
 
-    /// Shows each key with the list of strings that is stored under it. `Store::lists` does not include `LOG_KEY`.
+    /// Shows each key with the list of strings that is stored under it. `KvStore::lists` does not include `LOG_KEY`.
     pub fn show_keys(&mut self, id: NodeId) {
         let store = &self.cluster.node(id).store;
         let keys: Vec<String> =

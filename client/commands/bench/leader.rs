@@ -96,8 +96,7 @@ impl LeaderSearch {
 
 /// Describes a failed search briefly, so that the benchmark report can count identical errors together.
 fn short_error(connection: &ClusterConnection, failure: &Failure) -> NoAnswer {
-    // An endpoint is the address of one node. `TooManyConnections` means that the node has reached its connection limit. Prefer
-    // that error, which is more specific.
+    // An endpoint is the address of one node. Prefer `TooManyConnections`, which is more specific.
     for endpoint in &connection.route.endpoints().all {
         if let Some(problem) = &endpoint.problem
             && problem.kind == NoAnswerKind::TooManyConnections

@@ -181,7 +181,7 @@ impl<'a> Renderer<'a> {
 
     /// Adds a cell with the lifeline and one line of the event's message.
     fn push_text_cell(&mut self, event: &Event, text: &str) {
-        // The kind of event (`kind`) may add a style to the role's colour: bold, dim or red.
+        // The kind of event may add a style to the role's colour: bold, dim or red.
         let role_color = paint::of_role(event.role);
         let event_style = paint::of_kind(&event.kind).unwrap_or_default();
         let unused_width = self.text_width() - display_width(text);

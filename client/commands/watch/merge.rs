@@ -62,8 +62,7 @@ fn join_spans(earlier: &Span, later: &Span) -> Option<Span> {
         return None;
     }
 
-    // `first_text` and `last_text` are the texts of the first and the last entry. The checksum `checksum` is dropped: it serves
-    // `client verify`, and would only lengthen the row.
+    // The checksum is dropped: it serves `client verify`, and would only lengthen the row.
     Some(Span {
         first: earlier.first,
         first_text: earlier.first_text.clone(),

@@ -221,8 +221,8 @@ impl RowBuilder {
 }
 
 /// Returns whether the event needs no row, because other rows imply it:
-/// - A candidate always votes for itself. The replies that it receives (`VoteReceived`, `DenialReceived`) are shown in the
-///   voters' rows.
+/// - A candidate always votes for itself. The replies that it receives (`VoteReceived`, `DenialReceived`) are shown in
+///   the voters' rows.
 /// - A term change is visible in the node's next row. The exception is a TERM event that also reports the time left on
 ///   the node's election timer, because no other row shows that.
 /// - A new connection to a peer is evident from the peer's later rows.

@@ -282,7 +282,7 @@ fn is_online_text(row: &Path) -> bool {
         && unreadable_reason(row).is_none()
 }
 
-/// Lists the first few files, with paths relative to `dir`. `escape_free_text` escapes control characters in their names.
+/// Lists the first few files, with paths relative to `dir`. Escapes control characters in their names.
 fn format_file_list(files: &[PathBuf], dir: &Path) -> String {
     const MAX_LISTED_FILES: usize = 5;
 

@@ -152,8 +152,8 @@ impl Network {
         write!(&stream, "{response}")
     }
 
-    /// Handles a call to [`REQUIRED_PORT`]. Returns the port of the relay, or the reason why the call fails. The relay will
-    /// recognise the connection by its `source_port`.
+    /// Handles a call to [`REQUIRED_PORT`]. Returns the port of the relay, or the reason why the call fails. The relay
+    /// will recognise the connection by its `source_port`.
     fn resolve_required_port(&self, sender: NodeId, target: NodeId, source_port: u16) -> String {
         if let Err(reason) = self.check_reachable(sender, target) {
             return reason.to_string();
@@ -197,8 +197,8 @@ impl Network {
         actual_port.to_string()
     }
 
-    /// Records that the node has opened [`REQUIRED_PORT`]. If `scope` is `all`, other nodes can reach it on `actual_port`.
-    /// If it is `own`, this socket listens only on localhost.
+    /// Records that the node has opened [`REQUIRED_PORT`]. If `scope` is `all`, other nodes can reach it on
+    /// `actual_port`. If it is `own`, this socket listens only on localhost.
     fn record_listening(&self, node: NodeId, actual_port: u16, scope: &str) {
         let mut history = self.history();
         let Some(state) = history.nodes.get_mut(&node) else { return };

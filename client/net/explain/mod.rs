@@ -1,9 +1,9 @@
-//! Formats the messages that explain why a request is still pending or has failed. `leader.rs` calls these functions.
-//! `timeout.rs` formats the error for a timeout, and `two_clusters.rs` that for the address of another cluster.
-//! `endpoints.rs` finds out what is wrong at each address.
+//! Formats the messages that explain why a request is still pending or has failed. `cluster_connection.rs` calls these
+//! functions. `timeout.rs` formats the error for a timeout, and `two_clusters.rs` that for the address of another
+//! cluster. `endpoints.rs` finds out what is wrong at each address.
 //!
 //! The request's [`Route`] has recorded the result of contacting each address of the cluster (an *endpoint*).
-//! `route.whom` says which nodes may serve the request.
+//! `route.target` says which nodes may serve the request.
 
 mod endpoints;
 mod timeout;

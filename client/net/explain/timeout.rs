@@ -41,7 +41,6 @@ pub fn timeout_error(route: &Route<Connection>, options: &Options) -> TimeoutErr
         return TimeoutError { outcome: NOT_ONE_CLUSTER.to_string(), message };
     }
 
-    // `route.whom` says which nodes may serve the request.
     if let Target::Node(node) = route.target
         && !route.keeps_searching
     {

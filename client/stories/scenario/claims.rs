@@ -71,8 +71,8 @@ impl ClaimChecker {
 
             let finding = claim.check(harness.lines.events_and_replies_since(first_line), &self.entries);
 
-            // Only a failed `see` claim is worth waiting for. `Missing`: its line has not been logged yet. `NotViolated`: the
-            // violation that it requires has not happened yet.
+            // Only a failed `see` claim is worth waiting for. `Missing`: its line has not been logged yet.
+            // `NotViolated`: the violation that it requires has not happened yet.
             let may_come_true = matches!(finding, Finding::Missing { .. } | Finding::NotViolated(_));
             if !may_come_true || timed_out {
                 return Ok(finding);

@@ -13,8 +13,6 @@
 //! - All timers are paused. They are resumed only for the story commands `run` and `timer`.
 //! - Each node *holds* its outgoing messages in a queue, until the story delivers or drops them. Holding does not start
 //!   if the next line, apart from comments, delivers all messages anyway, or if the story ends.
-//!
-//! A parsed [`Line`] has the text of the line (`text`), and its [`Instruction`] (`instruction`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,8 @@
 //! for itself. Their messages to the old leader are blocked, so neither gets a second vote. A running follower that is
 //! not a candidate is a *voter*. The voters are spread evenly over the candidates.
 //!
-//! 1. `split_vote_plan.rs` assigns these roles, and writes the steps as a *story*: a text script that controls a cluster.
+//! 1. `split_vote_plan.rs` assigns these roles, and writes the steps as a *story*: a text script that controls a
+//!    cluster.
 //! 2. The [`Interpreter`] runs the story, which leaves all timers paused and all messages held back.
 //! 3. This file removes these faults. The candidates' timers resume first, so that a candidate wins the next election.
 //!

@@ -15,8 +15,8 @@
 //!
 //! The first line has the version. Users keep these files as backups, so every later release must read this version.
 //! `end` shows that the file is complete. It has no count or checksum, so that the file can be edited. The line
-//! `encoding` is present if some text is not ASCII. A program that garbles such text also garbles that line, which makes
-//! the file invalid.
+//! `encoding` is present if some text is not ASCII. A program that garbles such text also garbles that line, which
+//! makes the file invalid.
 //!
 //! `write.rs` produces the file, and `import.rs` parses it.
 //!

@@ -23,7 +23,6 @@ impl Change {
     /// Creates a write that replaces the list of `key` with `values`, or appends them to it, depending on `kind`.
     pub fn write<'a>(kind: WriteKind, key: &str, values: impl IntoIterator<Item = &'a str>) -> Change {
         let values = values.into_iter().map(Arc::from).collect();
-        // `legacy_quoting` selects a legacy quoting format, which new writes do not use.
         let write = KeyWrite { kind, key: key.into(), values, legacy_quoting: false };
         Change::Write(Arc::new(write))
     }

@@ -29,8 +29,8 @@ use super::loss_check::{CommittedEntry, LossCheck};
 use crate::types::{ClientId, EntryId, Session};
 use crate::wire::client::{Answer, ErrorCode, Request};
 
-/// The maximum number of unanswered changes in a session. The store caches more replies than this (`MAX_CACHED_RESULTS`),
-/// so it can answer every duplicate.
+/// The maximum number of unanswered changes in a session. The store caches more replies than this
+/// (`MAX_CACHED_RESULTS`), so it can answer every duplicate.
 pub const WINDOW: usize = 64;
 
 /// The sequence number of the first change in a session.

@@ -9,8 +9,8 @@
 //!
 //! 1. A new request starts: `forget_problems` and `forget_probes`.
 //! 2. The client *searches* for a node: `start_probe` and `record_probe_result`, until `selection.rs` selects one.
-//! 3. It sends the request on the connection of that node's probe: `take_probe_reply`, and `forget_probes` for the others.
-//!    If the reply is late, it probes again.
+//! 3. It sends the request on the connection of that node's probe: `take_probe_reply`, and `forget_probes` for the
+//!    others. If the reply is late, it probes again.
 //! 4. If the node does not serve the request, the client notes why in the [`Endpoint`], and returns to step 2.
 
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
 //! The interface between a client operation (an [`Exchange`]), such as a read or a series of writes, and the
 //! [`Route`](super::route::Route), which selects the node to talk to.
 //!
-//! The route calls `on_reconnect` once it has a connection, `take_requests` to get the requests to send, and `on_reply` for each
-//! line of a reply. Such a line is an [`Answer`], for example `ok 2@1` or `redirect node_1 node_1:1234`.
+//! The route calls `on_reconnect` once it has a connection, `take_requests` to get the requests to send, and `on_reply`
+//! for each line of a reply. Such a line is an [`Answer`], for example `ok 2@1` or `redirect node_1 node_1:1234`.
 
 use crate::wire::client::{Answer, ErrorCode, Request};
 

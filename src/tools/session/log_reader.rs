@@ -42,7 +42,6 @@ pub enum ReadOutcome {
     Replaced(EntryId),
 }
 
-// Despite their names, `take_requests` and `on_reply` are no getters: each call advances the request.
 impl Exchange for LogReader {
     type Outcome = ReadOutcome;
 

@@ -78,7 +78,8 @@ impl OwnCluster {
         }
     }
 
-    /// Returns whether the endpoint's reply confirms the choice of the cluster. As long as no node has an id, each does.
+    /// Returns whether the endpoint's reply confirms the choice of the cluster. As long as no node has an id, each
+    /// does.
     pub(super) fn is_confirmed_by<C>(self, endpoint: &Endpoint<C>) -> bool {
         match self {
             OwnCluster::Undisputed(id) => endpoint.cluster == id,

@@ -125,8 +125,8 @@ fn wait_for_pids_to_exit(pids: &[String]) {
     }
 }
 
-/// "Settings" in client/docs/cluster.md says to give the options of its tables to `client cluster`. If the command lacks
-/// one of them, the row of that option must show what to type instead.
+/// "Settings" in client/docs/cluster.md says to give the options of its tables to `client cluster`. If the command
+/// lacks one of them, the row of that option must show what to type instead.
 #[test]
 fn each_setting_in_the_manual_works_with_client_cluster() {
     let page = manual::read("client/docs/cluster.md");

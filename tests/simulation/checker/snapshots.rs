@@ -1,7 +1,7 @@
 //! Checks that each snapshot equals the state after a prefix of the committed log.
 //!
-//! The checker applies that prefix to a state machine (a `KvStore`), and encodes a snapshot of its own. It then compares
-//! the metadata of the two snapshots, which includes the file's size and checksum.
+//! The checker applies that prefix to a state machine (a `KvStore`), and encodes a snapshot of its own. It then
+//! compares the metadata of the two snapshots, which includes the file's size and checksum.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -137,7 +137,6 @@ fn leader_without_majority_limits_uncommitted_memory() {
     let mut rng = Random::from_seed(0);
     let mut node = TestNode::new_leader(&mut rng);
 
-    // `legacy_quoting` would select the first release's way of quoting strings.
     let write =
         KeyWrite { kind: WriteKind::Put, key: "a".into(), values: vec!["".into(); MAX_VALUES], legacy_quoting: false };
     let command = Command::Write { session: None, write: write.into() };
@@ -180,7 +179,6 @@ fn leader_counts_its_own_copy_only_once_it_is_durable() {
 
 /// Returns the handshake that `node` sends if `disk` is the id of its data directory.
 fn hello(node: NodeId, disk: DiskId) -> Hello {
-    // `readmitted_by` would name the entry that has readmitted the node after the loss of a disk.
     Hello { node, size: 3, cluster: Some(ClusterId(1)), disk: Disk { id: disk, readmitted_by: EntryId::ZERO } }
 }
 

@@ -192,8 +192,8 @@ fn resumed_task(input: &InputLines, answer: Answer, mutant: Option<Mutant>) -> O
 /// Implements the deliberate bug [`Mutant::ResumedCountsAsNew`]. Returns a queue that treats the next lines as never
 /// sent, although the killed process may have sent them.
 ///
-/// To reach the right sequence number, it feeds `skipped_count` dummy writes through a new queue. `take_requests` marks the
-/// queue's requests as sent, and `on_reply` delivers a reply.
+/// To reach the right sequence number, it feeds `skipped_count` dummy writes through a new queue. `take_requests` marks
+/// the queue's requests as sent, and `on_reply` delivers a reply.
 fn wrongly_resumed_queue(session_id: ClientId, skipped_count: u64) -> Changes {
     // An independent queue does not remember its last write, so it never looks for a dummy in the log.
     let mut queue = Changes::independent();

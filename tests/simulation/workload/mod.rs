@@ -264,7 +264,6 @@ impl Workload {
             _ => (WriteKind::Append, self.reads.choose_key(rng), vec![text]),
         };
 
-        // `legacy_quoting` would select the first release's way of quoting strings.
         Command::Write { session, write: Arc::new(KeyWrite { kind, key, values, legacy_quoting: false }) }
     }
 

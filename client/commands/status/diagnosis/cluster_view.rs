@@ -118,7 +118,7 @@ impl ClusterView<'_> {
 
 /// Returns whether the fault blocks all messages to or from `peer`, in at least one direction.
 fn blocks_link_to(fault: &Fault, peer: NodeId) -> bool {
-    // `Held::Hold` queues the messages until the user releases them.
+    // `HoldAction::Hold` queues the messages until the user releases them.
     let blocks_all_messages = matches!(
         fault,
         Fault::Cut { .. } | Fault::Loss { percent: 100, .. } | Fault::Held { action: HoldAction::Hold, .. }

@@ -1,8 +1,8 @@
 //! Queries about a run of a student's nodes. The modules that search for a problem share them.
 //!
 //! The exam learns who leads from *polls*, regular calls of each node's `is_leader()`. A step of the protocol that once
-//! worked may break when a node stops, so most queries concern only *recent* calls, those at or after [`Run::last_disruption_at`].
-//! Times are in seconds since the start of the run.
+//! worked may break when a node stops, so most queries concern only *recent* calls, those at or after
+//! [`Run::last_disruption_at`]. Times are in seconds since the start of the run.
 
 use raft_lab::types::NodeId;
 

@@ -1,9 +1,9 @@
 //! Checks the complete log output of a cluster, and returns a verdict for each Raft property.
 //!
 //! An [`Audit`] finds the violations in the lines of one cluster. This file passes the lines to it, and decides what a
-//! violation proves. A line is *verified* (`is_verified`) if the checksum at its end is valid. An unverified line may have
-//! been edited, so a violation that depends on one proves nothing. There are therefore two passes: a violation in the
-//! verified lines alone is proven, and one that appears only with all lines is inconclusive.
+//! violation proves. A line is *verified* (`is_verified`) if the checksum at its end is valid. An unverified line may
+//! have been edited, so a violation that depends on one proves nothing. There are therefore two passes: a violation in
+//! the verified lines alone is proven, and one that appears only with all lines is inconclusive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -130,8 +130,8 @@ fn audit_line(audit: &mut Audit, line: &LogLine, scope: Scope) -> Vec<Violation>
     let node = line.event.node;
     let is_in_scope = scope == Scope::AllLines || line.is_verified;
 
-    // `is_first_of_process` marks the first available line of a process. The audit notices a new process by itself only if it
-    // sees START.
+    // `is_first_of_process` marks the first available line of a process. The audit notices a new process by itself only
+    // if it sees START.
     let sees_start_line = is_in_scope && matches!(line.event.kind, EventKind::Start { .. });
     if line.is_first_of_process && !sees_start_line {
         audit.end_process(node);

@@ -116,8 +116,8 @@ fn data_of_every_release_opens_without_loss() {
     }
     let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)).collect();
     assert!(fixtures.len() >= 6, "{fixtures:?}");
-    // Check only three fixtures at a time, to stay below the limit on open files. A cluster needs about 11 files, and the
-    // default limit on macOS is 256 for all tests together.
+    // Check only three fixtures at a time, to stay below the limit on open files. A cluster needs about 11 files, and
+    // the default limit on macOS is 256 for all tests together.
     for batch in fixtures.chunks(3) {
         thread::scope(|scope| {
             batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens_without_loss(fixture))))
