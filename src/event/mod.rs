@@ -8,9 +8,17 @@
 
 // # How to add an event
 //
-// 1. Add a variant to `EventKind`, and its text to `line.rs`. The compiler lists the other places to change, except
-//    `tools/order/cause.rs`, `tools/verify/` and the web page's scripts.
-// 2. Describe it in client/docs/log.md. If the algorithm reports it, add a transcript to `tests/transcripts/`.
+// 1. Add a variant to `EventKind`, a row to `event_kinds!` in `line.rs`, and a line to `SAMPLE` in `line_tests.rs`.
+//    The first row that matches wins. Each field's type must implement `TemplateField`.
+// 2. Print it with `report`, in `raft/` or `node/raft_loop/`.
+// 3. Give it its JSON in `client/page/event_kinds.rs`. With `kind: "other"`, the page's scripts need no change.
+// 4. Check the catch-all arms, which the compiler does not list: `paint.rs`, `tools/order/cause.rs`, `tools/verify/`,
+//    `client/commands/watch/` and `client/page/causes.rs`.
+// 5. A new topic has at most 10 characters. Add it to `LOG_TOPICS` in `tests/nodes/contract/line_protocol.rs`, to
+//    `LINE_FORMATS` in `tools/play/claims/formats.rs` if stories may check it, and to `FREE_TEXT_TOPICS` in
+//    `quotes.rs` if its free text can quote a string.
+// 6. Describe it under "Topics" in client/docs/log.md. If the algorithm reports it, add a transcript to
+//    `tests/transcripts/`.
 
 #[doc(hidden)]
 pub mod advice;
