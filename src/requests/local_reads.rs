@@ -8,7 +8,8 @@
 use std::time::Duration;
 
 use super::queries::{self, Lines};
-use crate::raft::{LocalReadError, Raft};
+use crate::raft::Raft;
+use crate::raft::ready::LocalReadError;
 use crate::store::KvStore;
 use crate::wire::client::{Answer, Request};
 

@@ -25,7 +25,7 @@ mod damaged_follower;
 mod divergence;
 mod missing_entry;
 mod pre_vote;
-pub(super) mod saved_commit;
+mod saved_commit;
 mod slow_link;
 mod trust;
 mod validation;

@@ -8,16 +8,9 @@
 //! `saved_commit` is `UpTo(index)` if the log is known to be committed up to that index, `Missing` if the log lacks the
 //! saved entry, and `Unknown` if neither is known, for example without a usable file.
 
+use crate::raft::ready::LocalReadError;
 use crate::raft::state::{Raft, SavedCommit};
 use crate::types::{Entry, EntryId, Index};
-
-/// Why a node's copy of the data may be incomplete, so that it must refuse local reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LocalReadError {
-    UntrustedDisk,
-    CommitUnknown,
-    MissingEntry(EntryId),
-}
 
 impl Raft {
     /// Takes the contents of the file `committed`: the entry `last`, and the checksum of the log up to it. Call it

@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use super::missing_entry::MAX_TERM_LAG;
-use super::saved_commit::LocalReadError;
 use crate::event::EventKind;
-use crate::raft::ready::{Effect, Input};
+use crate::raft::ready::{Effect, Input, LocalReadError};
 use crate::raft::rules::{Paper, Rules};
 use crate::raft::{Config, Raft};
 use crate::trust::TrustRules;
