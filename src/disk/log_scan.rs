@@ -300,8 +300,8 @@ impl Scanner<'_> {
         if let Some((offset_in_rest, position)) = find_later_record(rest, last_batch_of_write + 1) {
             let offset = self.offset + offset_in_rest;
             return Err(self.problem_here(format!(
-                "{problem}; this is not an interrupted write, because record {position} of a later batch follows at byte \
-                 {offset}"
+                "{problem}; this is not an interrupted write, because record {position} of a later batch follows at \
+                 byte {offset}"
             )));
         }
 

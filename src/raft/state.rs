@@ -1,7 +1,7 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 //!
 //! The *raft loop* (`node/raft_loop/`) calls `Raft::step` with new inputs, and each call is a *step*. A step does no
-//! I/O. It collects its results in `output`: messages to send, *records* to write to disk, and *lines* to print, such as
+//! I/O. It collects results in `output`: messages to send, *records* to write to disk, and *lines* to print, such as
 //! START, APPEND or COMMIT. The `report…` methods add the lines.
 //!
 //! The log's *base* is the last entry that the snapshot covers, or zero.
