@@ -52,12 +52,18 @@ struct Pending<C> {
     submitted_at: Duration,
 }
 
+/// A request, and the client that waits for its response.
+pub struct ClientRequest<C> {
+    pub request: Request,
+    pub client: C,
+}
+
 /// The routing decision for a submitted request, returned by [`Requests::submit`].
 pub enum Routing<C> {
     /// The algorithm must process the request: pass it this input. The request is now pending.
     Raft(Input),
     /// The node can answer the request directly from its own state.
-    Local(Request, C),
+    Local(ClientRequest<C>),
 }
 
 /// The response to a pending request.
@@ -153,7 +159,7 @@ impl<C> Requests<C> {
             }
             Request::Readmit { node } => Input::Readmit { token, node: *node },
             request if request.is_linearizable_read() => Input::Read { token },
-            _ => return Routing::Local(request, client),
+            _ => return Routing::Local(ClientRequest { request, client }),
         };
 
         self.last_token = token;
@@ -219,9 +225,9 @@ impl<C> Requests<C> {
     /// Removes and returns a pending read, once a majority has confirmed this node's leadership. The caller then
     /// answers it with [`queries::page`]. All entries that were committed before the read arrived must already be
     /// applied.
-    pub fn take_confirmed_read(&mut self, token: Token) -> Option<(Request, C)> {
+    pub fn take_confirmed_read(&mut self, token: Token) -> Option<ClientRequest<C>> {
         let pending = self.pending.remove(&token)?;
-        Some((pending.request, pending.client))
+        Some(ClientRequest { request: pending.request, client: pending.client })
     }
 
     /// Returns the response for a request that the algorithm refused, or `None` if the request has already timed out.

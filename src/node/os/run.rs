@@ -10,12 +10,13 @@ use std::time::Duration;
 use super::Os;
 use crate::disk::DiskError;
 use crate::event::EventKind;
-use crate::node::faults;
+use crate::node::faults::{self, Rejection};
 use crate::node::inbox::ReplyTo;
 use crate::node::raft_loop::RaftLoop;
 use crate::node::raft_loop::io::{Replies, Time};
 use crate::node::threads::fatal;
 use crate::raft::ready::{Input, Ready};
+use crate::requests::ClientRequest;
 use crate::wire::client::{Answer, Request};
 use crate::wire::fault::Fault;
 
@@ -41,7 +42,7 @@ impl RaftLoop<Os> {
     /// Serves the requests that inject a fault, and those that list the active faults.
     fn serve_fault_requests(&mut self) -> Result<(), DiskError> {
         let requests = std::mem::take(&mut self.fault_requests);
-        for (request, reply_to) in requests {
+        for ClientRequest { request, client: reply_to } in requests {
             if let Request::Fault(fault) = request {
                 self.inject_fault(&fault, reply_to)?;
             } else {
@@ -57,7 +58,7 @@ impl RaftLoop<Os> {
     /// timers, and `node/faults` does the rest.
     fn inject_fault(&mut self, fault: &Fault, reply_to: ReplyTo) -> Result<(), DiskError> {
         let node = self.replica.io.node.clone();
-        if let Some((code, reason)) = faults::rejection(&node, fault) {
+        if let Some(Rejection { code, reason }) = faults::rejection(&node, fault) {
             let text = format!("fault {fault} refused: {reason}");
             // Repeats of the same text are only counted.
             let dedup_key = &text;

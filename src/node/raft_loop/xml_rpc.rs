@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::RaftLoop;
 use super::io::Io;
 use crate::disk::DiskError;
-use crate::requests::Response;
+use crate::requests::{ClientRequest, Response};
 
 impl<I: Io> RaftLoop<I> {
     /// Submits the new appends, or fails all appends if there is no majority. `taken_at` is when the loop took its
@@ -27,7 +27,7 @@ impl<I: Io> RaftLoop<I> {
         }
 
         let mut inputs = Vec::new();
-        for (request, client) in std::mem::take(&mut self.new_xml_rpc) {
+        for ClientRequest { request, client } in std::mem::take(&mut self.new_xml_rpc) {
             if let Some(token) = self.dispatch_request(request, client, taken_at, &mut inputs) {
                 self.pending_xml_rpc.push(token);
             }
@@ -52,7 +52,7 @@ impl<I: Io> RaftLoop<I> {
         }
 
         // These get no entry. Otherwise each retry would add a copy, and a returning follower would commit them all.
-        for (request, client) in std::mem::take(&mut self.new_xml_rpc) {
+        for ClientRequest { request, client } in std::mem::take(&mut self.new_xml_rpc) {
             let response = Response::refused_without_majority(request, client, silence);
             self.clients.respond(response, &mut self.replica);
         }

@@ -7,7 +7,7 @@
 use super::state::{ClientAnswer, TraceItem, VirtualCluster};
 use crate::event::notice::NotLeader;
 use crate::raft::ready::{Committed, Refusal};
-use crate::requests::{Response, Routing};
+use crate::requests::{ClientRequest, Response, Routing};
 use crate::store::{Applied, KvStore};
 use crate::types::{Command, LOG_KEY, NodeId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
@@ -51,7 +51,9 @@ impl VirtualCluster {
             match self.node(id).requests.submit(request, label, now) {
                 Routing::Raft(input) => inputs.push(input),
                 // A request that a real node answers without the algorithm, such as `status`, is not simulated.
-                Routing::Local(_, label) => return Err(format!("{label}: a story can only write, read and readmit")),
+                Routing::Local(ClientRequest { client: label, .. }) => {
+                    return Err(format!("{label}: a story can only write, read and readmit"));
+                }
             }
         }
         self.handle_inputs(id, inputs)
@@ -84,7 +86,8 @@ impl VirtualCluster {
     /// Replies to a linearizable read that the algorithm has confirmed.
     pub fn serve_read(&mut self, id: NodeId, token: Token) {
         let node = self.node(id);
-        let Some((Request::Get { key, .. }, label)) = node.requests.take_confirmed_read(token) else { return };
+        let Some(ClientRequest { request, client: label }) = node.requests.take_confirmed_read(token) else { return };
+        let Request::Get { key, .. } = request else { return };
 
         let text = format_list(&node.store, &key);
         self.record_reply(label, ClientAnswer { text, entry: None, not_leader: None });
