@@ -13,6 +13,7 @@
 
 use super::hashing::Permutation;
 use crate::event::Event;
+use crate::play::OutputLine;
 use crate::play::claims::{Claim, Finding};
 use crate::play::entries::EntryTracker;
 use crate::play::judge;
@@ -128,8 +129,7 @@ impl GoalProgress {
 
 /// `Claim::check` expects the whole output of a story, so this function passes it an output of one line.
 fn matches_line(claim: &Claim, event: &Event, text: &str) -> bool {
-    let line_index = 0;
-    let output = std::iter::once((line_index, Some(event), text));
+    let output = std::iter::once(OutputLine { index: 0, event: Some(event), text });
     // The search does not track which Raft entries contain the strings that a claim may quote.
     let entries = EntryTracker::default();
     matches!(claim.check(output, &entries), Finding::Holds(_))

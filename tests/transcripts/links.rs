@@ -9,6 +9,7 @@ use crate::play::Direction;
 use crate::play::links::{MAX_EVENTS_PER_COMMAND, abbreviate};
 use crate::play::state::{Envelope, VirtualCluster};
 use crate::raft::ready::Input;
+use crate::tools::play::MessageSelection;
 use crate::wire::peer;
 
 impl Interpreter {
@@ -79,7 +80,7 @@ impl Interpreter {
 
     /// Removes and returns messages in flight: `1->2` selects all on that link, and `1->2.3` only the third.
     fn take_selected_messages(&mut self, selection: &[&str]) -> Result<Vec<Envelope>, String> {
-        let (links, position) = self.members().messages(selection)?;
+        let MessageSelection { links, position } = self.members().messages(selection)?;
         self.cluster.take_messages(&links, position)
     }
 

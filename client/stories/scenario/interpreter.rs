@@ -17,7 +17,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_lab::play::{Instruction, Line};
+use raft_lab::play::{Instruction, Line, MessageSelection};
 use raft_lab::types::{Command, EntryId, NodeId, Term};
 use raft_lab::wire::client::Request;
 use raft_lab::wire::fault::Fault;
@@ -190,11 +190,11 @@ impl Interpreter<'_> {
             Instruction::Read(node, key) => self.read(*node, key.as_ref(), instruction),
 
             Instruction::DeliverAll => self.faults.deliver_all(self.harness),
-            Instruction::Deliver((links, _position)) => {
+            Instruction::Deliver(MessageSelection { links, .. }) => {
                 self.faults.deliver_held(self.harness, links)?;
                 self.harness.wait_until_idle()
             }
-            Instruction::Drop((links, _position)) => self.faults.drop_held(self.harness, links),
+            Instruction::Drop(MessageSelection { links, .. }) => self.faults.drop_held(self.harness, links),
 
             Instruction::Cut(links) => self.faults.cut(self.harness, links),
             Instruction::Heal(links) => self.faults.heal(self.harness, links),
@@ -211,7 +211,7 @@ impl Interpreter<'_> {
             Instruction::Goal(..)
             | Instruction::Duplicate(_)
             | Instruction::Snapshot(_)
-            | Instruction::Vote(..)
+            | Instruction::Vote { .. }
             | Instruction::Play(..) => Ok(()),
         }
     }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use raft_lab::event::{Event, EventKind};
+use raft_lab::play::OutputLine;
 use raft_lab::types::NodeId;
 
 use crate::log_output::feed::WatchedLine;
@@ -56,16 +57,12 @@ impl ReceivedLines {
         Some(&line.content)
     }
 
-    /// Returns the index, event and text of each line from `since` onwards. The event is `None` for a reply to a client
-    /// request. Node lines that cannot be parsed are omitted.
-    pub fn events_and_replies_since(
-        &self,
-        since: LineIndex,
-    ) -> impl Iterator<Item = (LineIndex, Option<&Event>, &str)> + Clone {
+    /// Returns the lines from `since` onwards. Node lines that cannot be parsed are omitted.
+    pub fn events_and_replies_since(&self, since: LineIndex) -> impl Iterator<Item = OutputLine<'_>> + Clone {
         let numbered_lines = self.lines.iter().enumerate().skip(since);
         numbered_lines
             .filter(|(_, line)| line.source == CLIENT_ID || line.content.event().is_some())
-            .map(|(index, line)| (index, line.content.event(), line.content.text()))
+            .map(|(index, line)| OutputLine { index, event: line.content.event(), text: line.content.text() })
     }
 
     pub fn events_since(&self, since: LineIndex) -> impl Iterator<Item = &Event> {
@@ -78,7 +75,7 @@ impl ReceivedLines {
     }
 
     pub fn has_client_reply_since(&self, since: LineIndex) -> bool {
-        self.events_and_replies_since(since).any(|(_, event, _)| event.is_none())
+        self.events_and_replies_since(since).any(|line| line.event.is_none())
     }
 
     /// Returns true if there is an event or a client reply in the line `since` or later. Ignores the events that only

@@ -93,7 +93,7 @@ fn needs_simulator(instruction: &Instruction) -> bool {
         // Only simulated nodes can have a deliberate bug.
         Instruction::Lab { bug, .. } => bug.is_some(),
         // A position selects a single message. For example, `deliver 1->2.3` delivers the third from node 1 to node 2.
-        Instruction::Deliver((_, position)) | Instruction::Drop((_, position)) => position.is_some(),
+        Instruction::Deliver(selection) | Instruction::Drop(selection) => selection.position.is_some(),
         Instruction::Duplicate(_) | Instruction::Snapshot(_) | Instruction::Goal(..) => true,
         _ => false,
     }

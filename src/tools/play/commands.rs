@@ -4,6 +4,7 @@
 //! to node_2, and `crash 2` stops node_2. An error is a message for the author of the story.
 
 use super::instruction::Instruction;
+use super::members::MessageSelection;
 use super::node_loop::STEP_COST;
 use super::state::VirtualCluster;
 use crate::types::LOG_KEY;
@@ -27,16 +28,16 @@ impl VirtualCluster {
 
             // Messages. A `position` selects a single message on the link.
             Instruction::DeliverAll => self.deliver_all()?,
-            Instruction::Deliver((links, position)) => {
+            Instruction::Deliver(MessageSelection { links, position }) => {
                 let messages = self.take_messages(links, *position)?;
                 for message in messages {
                     self.deliver(message)?;
                 }
             }
-            Instruction::Drop((links, position)) => {
+            Instruction::Drop(MessageSelection { links, position }) => {
                 self.take_messages(links, *position)?;
             }
-            Instruction::Duplicate((links, position)) => self.duplicate(links, *position)?,
+            Instruction::Duplicate(MessageSelection { links, position }) => self.duplicate(links, *position)?,
 
             // Client requests. The text of a request, such as `append "SET 5"`, labels its lines in the output.
             Instruction::Write(id, command) => {
@@ -81,7 +82,7 @@ impl VirtualCluster {
             Instruction::Comment(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => {}
 
             // These two work only on the Python nodes that a student has written, not in the simulator.
-            Instruction::Vote(..) | Instruction::Play(..) => {
+            Instruction::Vote { .. } | Instruction::Play(..) => {
                 return Err("this command needs your own Python node: run `client play node_JaneDoe.py`".to_string());
             }
         }

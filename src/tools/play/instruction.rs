@@ -61,8 +61,8 @@ pub enum Instruction<C = Claim> {
     /// `goal 6 see 3: LEADER`: an assertion that the user must make true by adding commands. The first field is the
     /// minimum number of moves (deliveries, timeouts, …) that this takes, if the story gives it.
     Goal(Option<u64>, C),
-    /// `vote 1 5 2`: sends a vote request. The fields are the voter, the term and the candidate.
-    Vote(NodeId, u64, NodeId),
+    /// `vote 1 5 2`: sends a vote request. Here, node_2 asks node_1 for its vote in term 5.
+    Vote { voter: NodeId, term: u64, candidate: NodeId },
     /// `play 2 votes`: replaces this node with a stub that has the given behaviour.
     Play(NodeId, StubBehaviour),
 }

@@ -21,8 +21,13 @@ const NO_NODE_ERROR: &str = "expected a node";
 /// A one-way link, as `(from, to)`.
 pub type Direction = (NodeId, NodeId);
 
-/// Selects messages in flight: all on these links, or only the one at this 1-based position on its link.
-pub type MessageSelection = (Vec<Direction>, Option<usize>);
+/// Selects messages in flight.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageSelection {
+    pub links: Vec<Direction>,
+    /// The 1-based position of one message on its link, or `None` for all messages.
+    pub position: Option<usize>,
+}
 
 /// The nodes of the cluster, numbered from 1 up to this size. Node arguments are validated against it. It is 0 until
 /// the story's `lab` command has created the cluster.
@@ -171,11 +176,11 @@ impl Members {
                 _ => return Err(format!("expected a message like 1->2.3, got {word:?}")),
             };
             let link = self.link(link_text)?;
-            return Ok((vec![link], Some(position)));
+            return Ok(MessageSelection { links: vec![link], position: Some(position) });
         }
 
         let links = self.some_links(words)?;
-        Ok((links, None))
+        Ok(MessageSelection { links, position: None })
     }
 
     /// Parses a node and at least one string: `1 "SET 5"`. A one-word string needs no quotation marks.

@@ -61,7 +61,7 @@ pub(crate) mod search;
 #[path = "../../../tests/transcripts/mod.rs"]
 mod transcripts;
 
-pub use claims::{Claim, Finding, claim_keywords};
+pub use claims::{Claim, Finding, OutputLine, claim_keywords};
 pub use entries::EntryTracker;
 pub use goal::Score;
 pub use help::{COMMANDS, CommandHelp, Support};

@@ -205,7 +205,7 @@ fn parse_vote<C>(words: &[&str], members: Members) -> Result<Instruction<C>, Str
         return Err("expected a node, a term and a candidate: vote 1 5 2".to_string());
     };
     let Some(term) = number(term_text) else { return Err(format!("expected a term, got {term_text:?}")) };
-    Ok(Instruction::Vote(members.node(voter)?, term, members.node(candidate)?))
+    Ok(Instruction::Vote { voter: members.node(voter)?, term, candidate: members.node(candidate)? })
 }
 
 /// Parses the arguments of `play`, which replaces a node with a stub: `2 votes`.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::claims::{Claim, Finding};
+use super::claims::{Claim, Finding, OutputLine};
 use super::entries::EntryTracker;
 use super::goal::{Goal, Score};
 use super::instruction::Instruction;
@@ -21,7 +21,6 @@ use super::output::{LineContent, PlayedStory, RunLine, run_line};
 use super::script::{Line, Story};
 use super::state::{TraceItem, VirtualCluster};
 use super::variables::{self, Variables};
-use crate::event::Event;
 use crate::event::mark::Marker;
 use crate::text::TimeOfDay;
 use crate::text::checksum::crc32;
@@ -115,15 +114,15 @@ impl Playback {
         LineContent::Claim { text: line.text.clone(), finding, failure: error }
     }
 
-    /// Returns the index, event and text of each output line in `range` that a claim can match: the nodes' log lines,
-    /// and the replies to clients. A reply has no event.
-    fn claimable_lines(&self, range: Range<usize>) -> impl Iterator<Item = (usize, Option<&Event>, &str)> + Clone {
-        range.filter_map(|index| match &self.output[index] {
-            RunLine { content: LineContent::Node(event), text, .. } => Some((index, Some(event), text.as_str())),
-            RunLine { content: LineContent::Client { answer: Some(_), .. }, text, .. } => {
-                Some((index, None, text.as_str()))
+    /// Returns the output lines in `range` that a claim can match: the nodes' log lines, and the replies to clients.
+    fn claimable_lines(&self, range: Range<usize>) -> impl Iterator<Item = OutputLine<'_>> + Clone {
+        range.filter_map(|index| {
+            let RunLine { content, text, .. } = &self.output[index];
+            match content {
+                LineContent::Node(event) => Some(OutputLine { index, event: Some(event), text }),
+                LineContent::Client { answer: Some(_), .. } => Some(OutputLine { index, event: None, text }),
+                _ => None,
             }
-            _ => None,
         })
     }
 

@@ -58,10 +58,10 @@ impl World {
                 self.cut(cut_links);
             }
             // `vote 1 5 2` asks node_1 to vote for node_2 in term 5.
-            Instruction::Vote(node, term, candidate) => {
-                self.check_running(*node)?;
+            Instruction::Vote { voter, term, candidate } => {
+                self.check_running(*voter)?;
                 let params = vec![Value::Int(*term as i64), Value::Int(candidate.0 as i64)];
-                self.call_node(Caller::Examiner, *node, "request_vote", params)?;
+                self.call_node(Caller::Examiner, *voter, "request_vote", params)?;
             }
             // `play 2 refuses` replaces node_2 with a stub, a fake node with fixed replies.
             Instruction::Play(node, behaviour) => self.replace_with_stub(*node, *behaviour),
@@ -157,8 +157,8 @@ impl World {
     }
 
     /// Removes and returns the selected in-flight messages: all on a link (`1->2`), or one by its position (`1->2.3`).
-    fn take_messages(&mut self, selector: &MessageSelection) -> Result<Vec<InFlightMessage>, StoryError> {
-        let (links, position) = selector;
+    fn take_messages(&mut self, selection: &MessageSelection) -> Result<Vec<InFlightMessage>, StoryError> {
+        let MessageSelection { links, position } = selection;
         network::take(&mut self.in_flight, links, *position).map_err(StoryError::InvalidLine)
     }
 }

@@ -10,24 +10,18 @@
 //! The part before the colon is the claim's [`Subject`]. The remaining words form the [`Pattern`] for a line.
 
 use super::finding::Finding;
-use super::pattern::{OutputLine, Pattern};
+use super::output_line::OutputLine;
+use super::pattern::Pattern;
 use super::{Claim, Subject};
-use crate::event::Event;
 use crate::tools::play::entries::EntryTracker;
 use crate::tools::play::judge;
 use crate::tools::verify::property::Property;
 use crate::types::NodeId;
 
 impl Claim {
-    /// Checks the claim against the run so far. `run` yields each line's index, event and text. Client lines have no
-    /// event. `entries` tells which log entries contain the claim's strings.
-    pub fn check<'a>(
-        &self,
-        run: impl Iterator<Item = (usize, Option<&'a Event>, &'a str)> + Clone,
-        entries: &EntryTracker,
-    ) -> Finding {
-        let all_lines = run.map(|(index, event, text)| OutputLine { index, event, text });
-        let lines = all_lines.filter(|line| self.subject.includes(line));
+    /// Checks the claim against the run so far. `entries` tells which log entries contain the claim's strings.
+    pub fn check<'a>(&self, run: impl Iterator<Item = OutputLine<'a>> + Clone, entries: &EntryTracker) -> Finding {
+        let lines = run.filter(|line| self.subject.includes(line));
         let pattern = Pattern::new(&self.words, entries);
 
         match &self.subject {

@@ -17,6 +17,7 @@
 mod check;
 mod finding;
 mod formats;
+mod output_line;
 mod parse;
 mod pattern;
 mod sentence;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 
 pub use finding::Finding;
 pub use formats::claim_keywords;
+pub use output_line::OutputLine;
 
 use crate::tools::verify::property::Property;
 use crate::types::field::parse_node_id;

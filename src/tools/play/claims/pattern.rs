@@ -14,27 +14,11 @@
 
 use super::Word;
 use super::formats::{fits_any_topic, is_topic};
+use super::output_line::OutputLine;
 use crate::event::{Event, EventKind};
 use crate::text::quote;
 use crate::tools::play::entries::{EntryQuery, EntryTracker};
 use crate::tools::play::members::split_words;
-use crate::types::NodeId;
-
-/// A line that a node or a client has printed.
-pub(super) struct OutputLine<'a> {
-    /// The position of the line in the run.
-    pub index: usize,
-    /// The event that a node has logged, or `None` for a client's line.
-    pub event: Option<&'a Event>,
-    pub text: &'a str,
-}
-
-impl OutputLine<'_> {
-    /// Returns the node that printed the line, or `None` for a client's line.
-    pub fn node(&self) -> Option<NodeId> {
-        self.event.map(|event| event.node)
-    }
-}
 
 /// The words of a claim, prepared for matching many lines.
 pub(super) struct Pattern<'a> {

@@ -68,7 +68,7 @@ fn a_pre_vote_line_matches_only_a_vote_claim_that_says_pre_vote() {
         let event: Event = line.parse().unwrap();
         let holds = |claim_text: &str| {
             let claim = Claim::parse(false, claim_text, Members(3), None).unwrap();
-            let run = std::iter::once((0, Some(&event), line.as_str()));
+            let run = std::iter::once(OutputLine { index: 0, event: Some(&event), text: &line });
             matches!(claim.check(run, &EntryTracker::default()), Finding::Holds(_))
         };
 
