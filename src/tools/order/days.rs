@@ -38,13 +38,6 @@ fn add_days_until(at: Duration, earliest_allowed: Duration) -> Duration {
     at + DAY * days_to_add as u32
 }
 
-/// Returns the first and the last of these times, or two zeros if there are none.
-pub fn first_and_last(mut times: impl DoubleEndedIterator<Item = Duration>) -> (Duration, Duration) {
-    let first = times.next().unwrap_or_default();
-    let last = times.next_back().unwrap_or(first);
-    (first, last)
-}
-
 // The days on which a stream may start, relative to the longest stream. The numbers start at 0 because a `Duration`
 // cannot be negative.
 const DAY_BEFORE: u32 = 0;
@@ -56,8 +49,8 @@ const DAY_AFTER: u32 = 2;
 ///
 /// For example, the longest stream lasts from 22:00 to 23:50, and another from 00:10 to 00:20. The first then starts on
 /// day 0, and the second on day 1.
-pub fn start_days(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32> {
-    let ranges: Vec<TimeRange> = ranges.map(|(first, last)| TimeRange { first, last }).collect();
+pub fn start_days(ranges: impl Iterator<Item = TimeRange>) -> Vec<u32> {
+    let ranges: Vec<TimeRange> = ranges.collect();
     let Some(longest) = ranges.iter().max_by_key(|range| range.length()) else { return Vec::new() };
 
     let longest = longest.on_day(SAME_DAY);
@@ -70,12 +63,19 @@ pub fn start_days(ranges: impl Iterator<Item = (Duration, Duration)>) -> Vec<u32
 
 /// The times of a stream's first and last line.
 #[derive(Clone, Copy)]
-struct TimeRange {
+pub struct TimeRange {
     first: Duration,
-    last: Duration,
+    pub last: Duration,
 }
 
 impl TimeRange {
+    /// Takes the first and the last of these times, or two zeros if there are none.
+    pub fn of(mut times: impl DoubleEndedIterator<Item = Duration>) -> TimeRange {
+        let first = times.next().unwrap_or_default();
+        let last = times.next_back().unwrap_or(first);
+        TimeRange { first, last }
+    }
+
     fn length(self) -> Duration {
         self.last.saturating_sub(self.first)
     }

@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use super::days;
+use super::days::{self, TimeRange};
 use crate::event::Event;
 
 /// Identifies a line among several streams.
@@ -55,8 +55,8 @@ pub(super) fn build_streams<'a>(lines_by_node: &'a [Vec<&'a Event>]) -> Vec<Stre
     }
 
     // Correction 2. For example, next to a stream from 22:00 to 23:59, one from 00:01 to 00:05 is moved to 24:01.
-    let first_and_last_times = streams.iter().map(|stream| days::first_and_last(stream.times.iter().copied()));
-    let start_days = days::start_days(first_and_last_times);
+    let time_ranges = streams.iter().map(|stream| TimeRange::of(stream.times.iter().copied()));
+    let start_days = days::start_days(time_ranges);
     for (stream, start_day) in streams.iter_mut().zip(start_days) {
         for time in &mut stream.times {
             *time += days::DAY * start_day;

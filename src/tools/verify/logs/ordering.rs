@@ -15,7 +15,7 @@ use super::parsed::FilePlace;
 use super::processes::{ProcessLine, ProcessLines};
 use crate::event::Event;
 use crate::tools::order;
-use crate::tools::order::days::{self, time_of_line};
+use crate::tools::order::days::{self, TimeRange, time_of_line};
 use crate::types::DiskId;
 
 /// One line of log output. Its timestamp keeps increasing past midnight, but is displayed as a time of day.
@@ -148,7 +148,7 @@ fn indexes_by_disk(processes: &[Process]) -> BTreeMap<DiskId, Vec<usize>> {
 /// that ended at 22:00, a restart at 23:00 comes before one at 07:00, although its time of day is later.
 fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
     let have_same_terms = |a: &usize, b: &usize| processes[*a].output.terms() == processes[*b].output.terms();
-    let time_span = |index: usize| days::first_and_last(processes[index].output.lines.iter().map(|line| line.event.at));
+    let time_range = |index: usize| TimeRange::of(processes[index].output.lines.iter().map(|line| line.event.at));
 
     let mut previous_end = Duration::ZERO;
     for group in sorted_by_term.chunk_by_mut(have_same_terms) {
@@ -157,16 +157,15 @@ fn sort_within_terms(sorted_by_term: &mut [usize], processes: &[Process]) {
             first_line.map(|line| time_of_line(&line.event, previous_end))
         });
 
-        let (_, end) = time_span(group[group.len() - 1]);
-        previous_end = end;
+        previous_end = time_range(group[group.len() - 1]).last;
     }
 }
 
 /// Aligns the dates of the nodes. If the lines of some begin before midnight and those of others after it, moves the
 /// latter to the next day.
 pub fn resolve_midnight(lines_by_node: &mut [&mut [LogLine]]) {
-    let time_spans = lines_by_node.iter().map(|lines| days::first_and_last(lines.iter().map(|line| line.event.at)));
-    let start_days = days::start_days(time_spans);
+    let time_ranges = lines_by_node.iter().map(|lines| TimeRange::of(lines.iter().map(|line| line.event.at)));
+    let start_days = days::start_days(time_ranges);
 
     for (lines, start_day) in lines_by_node.iter_mut().zip(start_days) {
         if start_day == 0 {
