@@ -83,7 +83,7 @@ impl CheckOutcome {
     pub fn grade(&self) -> Grade {
         match &self.result {
             Ok(_) => Grade::Ok,
-            Err(CheckError::Inconclusive(..)) => Grade::Inconclusive,
+            Err(CheckError::Inconclusive { .. }) => Grade::Inconclusive,
             Err(CheckError::Fail(_)) if self.check.group == CheckGroup::Ungraded => Grade::Note,
             Err(CheckError::Fail(_)) => Grade::Fail,
         }

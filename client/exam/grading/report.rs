@@ -85,7 +85,7 @@ fn format_table(outcomes: &[CheckOutcome]) -> String {
         }
 
         // Show each hint once. An empty one counts as shown.
-        if let Err(CheckError::Inconclusive(.., hint)) = &outcome.result {
+        if let Err(CheckError::Inconclusive { hint, .. }) = &outcome.result {
             let hint = hint.trim().replace('\n', "\n      ");
             if !text.contains(&hint) {
                 let _ = writeln!(text, "        {hint}");
@@ -212,7 +212,7 @@ fn format_inconclusive(outcomes: &[CheckOutcome]) -> String {
     let mut reasons_and_names = Vec::new();
     for CheckOutcome { check, result, .. } in outcomes {
         if check.group != CheckGroup::Ungraded
-            && let Err(CheckError::Inconclusive(reason, ..)) = result
+            && let Err(CheckError::Inconclusive { reason, .. }) = result
         {
             reasons_and_names.push((reason, check.name));
         }

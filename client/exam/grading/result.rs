@@ -21,10 +21,14 @@ pub type CheckResult = Result<String, CheckError>;
 #[derive(Debug)]
 pub enum CheckError {
     Fail(Box<CheckFailure>),
-    /// The check could neither pass nor fail. Contains the reason, the problem behind it if one was found, and a hint.
-    ///
-    /// The hint is a question for the student, or a whole rule. Only the report shows it, and the CSV does not.
-    Inconclusive(String, Option<Box<Problem>>, String),
+    /// The check could neither pass nor fail.
+    Inconclusive {
+        reason: String,
+        /// The problem behind the reason, if one was found.
+        problem: Option<Box<Problem>>,
+        /// A question for the student, or a whole rule. Only the report shows it, and the CSV does not.
+        hint: String,
+    },
 }
 
 /// Describes how the student's node violates a rule of the assignment.
@@ -50,7 +54,7 @@ impl CheckError {
     pub fn explanation(&self) -> Explanation<'_> {
         match self {
             CheckError::Fail(failure) => failure.explanation(),
-            CheckError::Inconclusive(reason, problem, _) => {
+            CheckError::Inconclusive { reason, problem, .. } => {
                 Explanation { observation: reason, problem: problem.as_deref() }
             }
         }
@@ -79,7 +83,7 @@ impl CheckError {
         let Some(recorded) = uncaught.min_by_key(|recorded| is_network_error(&recorded.exception.text)) else { return };
 
         let is_mentioned = self.explanation().to_line().contains(recorded.exception.summary());
-        let CheckError::Inconclusive(reason, _, hint) = self else { return };
+        let CheckError::Inconclusive { reason, hint, .. } = self else { return };
         if !is_mentioned {
             reason.push_str(&format!("; {}", recorded.describe_thread_end()));
         }
@@ -94,7 +98,7 @@ impl CheckError {
         let CheckError::Fail(failure) = self else { return self };
         let evidence = failure.evidence.last().map_or("", |line| &line.text);
         let hint = format!("{evidence}\n  What fails at a second start, or while another node is stopped?");
-        CheckError::Inconclusive(format!("{prefix}{}", failure.message), None, hint)
+        CheckError::Inconclusive { reason: format!("{prefix}{}", failure.message), problem: None, hint }
     }
 }
 
@@ -124,7 +128,7 @@ pub fn fail<T>(
 
 /// Always returns `Err`, like [`fail`]. `hint` is empty if `reason` already says what to change.
 pub fn inconclusive<T>(reason: impl Into<String>, hint: &str) -> Result<T, CheckError> {
-    Err(CheckError::Inconclusive(reason.into(), None, hint.into()))
+    Err(CheckError::Inconclusive { reason: reason.into(), problem: None, hint: hint.into() })
 }
 
 /// Runs a further `part` of a check, unless `result` is a failure. Only a failure of that part replaces `result`.
@@ -143,7 +147,7 @@ impl From<StoryError> for CheckError {
     fn from(error: StoryError) -> CheckError {
         match error {
             StoryError::InvalidLine(reason) | StoryError::NotStarted(reason) | StoryError::Aborted(reason) => {
-                CheckError::Inconclusive(reason, None, String::new())
+                CheckError::Inconclusive { reason, problem: None, hint: String::new() }
             }
         }
     }

@@ -63,7 +63,7 @@ fn run_until_serving(world: &mut World) -> CheckResult {
         (Ok(()), _) => Ok("each node answers is_leader()".to_string()),
         // Prefer the diagnosis to an inconclusive result. For example, a program for a different assignment may use a
         // feature that the simulator does not support. The diagnosis then names the real problem.
-        (Err(CheckError::Inconclusive(..)), Some(diagnosis)) => {
+        (Err(CheckError::Inconclusive { .. }), Some(diagnosis)) => {
             let script = vec!["lab 3".to_string()];
             fail(RULE_SERVE_ON_PORT, diagnosis, Vec::new(), script)
         }

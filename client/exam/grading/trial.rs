@@ -368,7 +368,7 @@ impl Trial<'_> {
         let problem = Problem::find(self.world);
         let fallback = "Does a check fail? Fix that first. Otherwise, what goes wrong in `play`?";
         let hint = problem.as_ref().map_or(fallback, |problem| problem.rule);
-        Err(CheckError::Inconclusive(reason.to_string(), problem.map(Box::new), hint.into()))
+        Err(CheckError::Inconclusive { reason: reason.to_string(), problem: problem.map(Box::new), hint: hint.into() })
     }
 
     /// Makes the check inconclusive if the nodes use their own protocol. They either communicate through a channel that
