@@ -27,7 +27,7 @@ pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>) -> 
     lines.push("commands to type here: stop 1, start 1, help, quit. Ctrl-C stops the cluster too".to_string());
 
     match page {
-        Ok(page) => lines.push(format!("the page of this run, for a browser: {}", page.address)),
+        Ok(page) => lines.push(format!("the page of this run, for a browser: {}", page.url_with_hint())),
         Err(error) => lines.push(format!("cannot serve the page: {error}")),
     }
 
@@ -88,7 +88,5 @@ pub fn footer(page: &Result<ClusterPage, String>) -> String {
     let commands = "commands: stop N, start N, help, quit";
     let Ok(page) = page else { return commands.to_string() };
 
-    // Keep only the URL. Inside a container, `address` continues with a hint after a space.
-    let url = page.address.split(' ').next().unwrap_or_default();
-    format!("page: {url}  {commands}")
+    format!("page: {}  {commands}", page.url)
 }

@@ -83,7 +83,7 @@ fn help_text(page: &ClusterPage) -> String {
         "commands to type here: stop 1 (kill node 1), start 1 (reload the file and restart it), quit\n\
          append strings on the page; client append and client status do not work with Python nodes\n\
          the page of this run, for a browser: {}",
-        page.address
+        page.url_with_hint()
     )
 }
 
