@@ -20,7 +20,7 @@ use crate::net::connection::is_other_service;
 use crate::net::status::{PolledNode, SizeMismatch, node_failures, poll_all, statuses_of};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ignore_closed_output, print_ignoring_closed_output, print_raw};
-use diagnosis::{AbsentNodes, find_commit_problem};
+use diagnosis::{AbsentNodes, NodeReport, find_commit_problem};
 use setup_mistakes::describe_cluster_mismatch;
 
 pub const COMMAND: Command = Command {
@@ -118,11 +118,11 @@ fn find_cluster_problem(options: &Options, nodes: &[PolledNode]) -> Option<Strin
     let mut answers = Vec::new();
     for node in nodes {
         if let Ok(status) = &node.status {
-            answers.push((status, node.faults.as_deref().unwrap_or_default()));
+            answers.push(NodeReport { status, active_faults: node.faults.as_deref().unwrap_or_default() });
         }
     }
     // Without any answer, there is nothing to diagnose.
-    let (first_status, _) = answers.first()?;
+    let first_status = answers.first()?.status;
 
     let absent = classify_absent_nodes(nodes, first_status.size);
     let hint = recovery_hint(options, nodes);

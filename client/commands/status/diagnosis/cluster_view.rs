@@ -25,10 +25,15 @@ pub enum AbsentNodes {
     NotQueried,
 }
 
+/// What a node has answered.
+pub struct NodeReport<'a> {
+    pub status: &'a NodeStatus,
+    pub active_faults: &'a [Fault],
+}
+
 /// The state of the nodes and their links, inferred from the answers to the status request.
 pub struct ClusterView<'a> {
-    /// The status and the active faults of each node that has answered.
-    answers: &'a [(&'a NodeStatus, &'a [Fault])],
+    answers: &'a [NodeReport<'a>],
     /// The statuses in `answers`.
     pub statuses: Vec<&'a NodeStatus>,
     pub absent: AbsentNodes,
@@ -46,8 +51,8 @@ pub struct ClusterView<'a> {
 // What the answers say.
 impl<'a> ClusterView<'a> {
     /// `answers` must not be empty.
-    pub fn new(answers: &'a [(&'a NodeStatus, &'a [Fault])], absent: AbsentNodes) -> ClusterView<'a> {
-        let statuses: Vec<&NodeStatus> = answers.iter().map(|(status, _)| *status).collect();
+    pub fn new(answers: &'a [NodeReport<'a>], absent: AbsentNodes) -> ClusterView<'a> {
+        let statuses: Vec<&NodeStatus> = answers.iter().map(|answer| answer.status).collect();
         let size = statuses[0].size;
         let quorum = majority(size as usize);
         let max_term = statuses.iter().map(|status| status.term).max().unwrap_or(0);
@@ -72,8 +77,8 @@ impl<'a> ClusterView<'a> {
 
     /// Returns the faults that the user has injected into the node, as far as they are known.
     pub fn faults(&self, node: NodeId) -> &[Fault] {
-        let Some((_, faults)) = self.answers.iter().find(|(status, _)| status.node == node) else { return &[] };
-        faults
+        let Some(answer) = self.answers.iter().find(|answer| answer.status.node == node) else { return &[] };
+        answer.active_faults
     }
 
     pub fn answering_node_count(&self) -> usize {

@@ -20,8 +20,8 @@ use raft_lab::types::{NodeId, Role};
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::Fault;
 
-pub use self::cluster_view::AbsentNodes;
 use self::cluster_view::ClusterView;
+pub use self::cluster_view::{AbsentNodes, NodeReport};
 use crate::net::advice::describe_data_loss;
 use crate::net::faults::join_nodes;
 
@@ -33,11 +33,7 @@ use crate::net::faults::join_nodes;
 ///
 /// Nodes and links are assumed to work unless `answers` shows otherwise. A result of `None` therefore does not prove
 /// that the cluster is healthy.
-pub fn find_commit_problem(
-    answers: &[(&NodeStatus, &[Fault])],
-    absent: AbsentNodes,
-    hint: Option<&str>,
-) -> Option<String> {
+pub fn find_commit_problem(answers: &[NodeReport], absent: AbsentNodes, hint: Option<&str>) -> Option<String> {
     if answers.is_empty() {
         return None;
     }
@@ -211,7 +207,8 @@ mod tests {
     fn assert_diagnosis(expected: Option<&str>, cases: &[(u64, AbsentNodes, &str)]) {
         for (size, absent, text) in cases {
             let parsed: Vec<_> = text.split(" | ").map(|text| parse_answer(*size, text)).collect();
-            let answers: Vec<_> = parsed.iter().map(|(status, faults)| (status, &faults[..])).collect();
+            let answers: Vec<_> =
+                parsed.iter().map(|(status, faults)| NodeReport { status, active_faults: faults }).collect();
             assert_eq!(find_commit_problem(&answers, *absent, Some("HINT")).as_deref(), expected, "{absent:?}: {text}");
         }
     }
