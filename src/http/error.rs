@@ -1,6 +1,6 @@
 //! The error with which the server rejects a request.
 
-/// A rejected request: the response status, and the reason (`message`).
+/// A rejected request: the response status, and a message.
 #[derive(Debug, PartialEq, Eq)]
 pub struct HttpError {
     pub status: u16,

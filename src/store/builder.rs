@@ -129,7 +129,7 @@ impl StoreBuilder {
         Ok(())
     }
 
-    /// Adds the next session. It holds a client's recent results (`results`), so that a retry is not applied twice.
+    /// Adds the next session. It holds a client's recent results, so that a retry is not applied twice.
     pub fn session(&mut self, client: ClientId, state: SessionState) -> Result<(), String> {
         let sessions = &mut self.store.sessions;
         let previous_client = sessions.states.keys().next_back();

@@ -27,8 +27,8 @@
 //!   with the entry that added it.
 //! - In a `key` line, `changed` is the last entry that changed the list.
 //! - A `session` line holds the state that detects one client's retries. `last` is the last sequence number, and `used`
-//!   is the index of the last entry that used the session. The cached results follow, oldest
-//!   first. Each is the entry that applied the request, with the prefix `full=` if a size limit rejected it.
+//!   is the index of the last entry that used the session. The cached results follow, oldest first. Each is the entry
+//!   that applied the request, with the prefix `full=` if a size limit rejected it.
 //! - The last line gives the number of lines, including itself, and the CRC-32 of all preceding lines.
 //!
 //! The encoding is canonical, so snapshots with the same `last` are byte-identical on all nodes. [`read`] validates its

@@ -68,7 +68,7 @@ pub struct ClusterState {
     pub nodes: BTreeMap<NodeId, Arc<Node>>,
     pub in_flight: Vec<Arc<Envelope>>,
     /// The flow control limits for replication.
-    pub window: Limits,
+    pub limits: Limits,
     /// The deliberate bug that is injected into the nodes, if any.
     pub bug: Option<Bug>,
     /// The events that the nodes have logged since this list was last cleared.
@@ -101,7 +101,7 @@ impl ClusterState {
         ClusterState {
             nodes: cluster.nodes.iter().map(|(id, node)| (*id, copy_node(node).into())).collect(),
             in_flight: envelopes.map(Arc::new).collect(),
-            window: cluster.limits,
+            limits: cluster.limits,
             bug: cluster.bug,
             events: Vec::new(),
         }
@@ -161,11 +161,11 @@ impl ClusterState {
         // A peer that still treats the crashed node as connected has missed the crash.
         let unaware_peers = self.peers_connected_to(id);
 
-        let window = self.window;
+        let limits = self.limits;
         let node = self.node_mut(id);
         let snapshot = None;
         let (mut raft, ready) = Raft::new(node.config.clone(), node.disk.clone(), snapshot, NOW);
-        raft.set_limits(window);
+        raft.set_limits(limits);
         node.raft = Some(raft);
         if let Some(input) = self.handle_ready(id, ready) {
             self.step(id, input);
@@ -187,7 +187,7 @@ impl ClusterState {
             }
         }
 
-        // `why` is only printed. A real node passes the peer's address, so `Closed` is just a placeholder.
+        // The address is only printed.
         let connected_to = |peer| Input::PeerConnected { peer, address: String::new() };
         for &peer in &peers {
             self.step(id, connected_to(peer));

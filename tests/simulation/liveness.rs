@@ -139,7 +139,7 @@ impl World {
             if let Some(replica) = node.replica_mut() {
                 // A run may have set very low limits on the size and number of messages. `disable_faults` has restored
                 // the defaults in the profile, but a running node still has the old limits.
-                replica.raft.set_limits(self.profile.window);
+                replica.raft.set_limits(self.profile.limits);
             }
 
             if node.must_stay_down && node.is_up() {

@@ -54,7 +54,7 @@ impl Profile {
             mid_iteration_crash_rate: 0,
             snapshot_bytes: pick(rng, &[500, 1 << 40, 1 << 40]),
             eager_snapshots: false,
-            window: Limits::default(),
+            limits: Limits::default(),
             session_clients: 1,
             pipeline_depth: 1,
             think_time: 30 * MS,

@@ -15,10 +15,10 @@ pub struct Falsification {
     pub event: Event,
 }
 
-/// A falsified fact, after the name of its falsification.
-type NamedFact = (&'static str, EventKind);
+/// A falsified `EventKind`, after the name of its falsification.
+type NamedKind = (&'static str, EventKind);
 
-/// Falsifies the term of any line. The fact is falsified only for the kinds of line that this file lists.
+/// Falsifies the term of any line. The rest is falsified only for the kinds of line that this file lists.
 pub fn falsifications(event: &Event) -> Vec<Falsification> {
     let mut all = vec![Falsification { name: "term + 1", event: Event { term: event.term + 1, ..event.clone() } }];
     if event.term > 0 {
@@ -35,7 +35,7 @@ pub fn falsifications(event: &Event) -> Vec<Falsification> {
 }
 
 /// `START node_1 of 3, …, snapshot through 4@2, log through 7@2 sum=1f3c09aa`
-fn falsify_start(kind: EventKind) -> Vec<NamedFact> {
+fn falsify_start(kind: EventKind) -> Vec<NamedKind> {
     let EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk } = kind else { return Vec::new() };
     // The log can be shortened, or the snapshot extended, only if there is an entry after the snapshot.
     if last.index <= snapshot.index {
@@ -54,7 +54,7 @@ fn falsify_start(kind: EventKind) -> Vec<NamedFact> {
     vec![("last", wrong_last), ("sum", wrong_sum), ("snapshot", wrong_snapshot)]
 }
 
-fn falsify_vote_or_heartbeat(kind: EventKind) -> Vec<NamedFact> {
+fn falsify_vote_or_heartbeat(kind: EventKind) -> Vec<NamedKind> {
     let mut facts = Vec::new();
     match kind {
         // `VOTE granted to node_1`. `pre_vote: false` selects real votes, as opposed to the trial votes before an
@@ -89,7 +89,7 @@ fn falsify_vote_or_heartbeat(kind: EventKind) -> Vec<NamedFact> {
     facts
 }
 
-fn falsify_replication(kind: EventKind) -> Vec<NamedFact> {
+fn falsify_replication(kind: EventKind) -> Vec<NamedKind> {
     let mut facts = Vec::new();
     match kind {
         // `APPEND 2@1 "a" from leader node_1`, or `… from client`
@@ -129,7 +129,7 @@ fn falsify_replication(kind: EventKind) -> Vec<NamedFact> {
     facts
 }
 
-fn falsify_snapshot(kind: EventKind) -> Vec<NamedFact> {
+fn falsify_snapshot(kind: EventKind) -> Vec<NamedKind> {
     let mut facts = Vec::new();
     match kind {
         // `SNAPSHOT made through 4@1 sum=842536c7: 320 bytes, 4 entries leave the log`
@@ -150,7 +150,7 @@ fn falsify_snapshot(kind: EventKind) -> Vec<NamedFact> {
 }
 
 /// A *span* is the entries of an APPEND or COMMIT line: `2@1 "a"`, or `2@1..9@1 8 entries "a" … "h" sum=1f3c09aa`. In
-/// the second example, "a" is the `first_text` text and "h" the `last_text` text.
+/// the second example, "a" is `first_text` and "h" is `last_text`.
 fn falsify_span(span: &Span) -> Vec<(&'static str, Span)> {
     let mut spans = Vec::new();
 

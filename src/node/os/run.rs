@@ -83,7 +83,7 @@ impl RaftLoop<Os> {
             self.replica.report(EventKind::Fault { text });
         }
 
-        // The window limits how much the leader sends at once. While a fault holds messages back, it is smaller.
+        // While a fault holds messages back, the leader sends less at once.
         self.replica.raft.set_limits(faults::limits(&node));
         Ok(())
     }

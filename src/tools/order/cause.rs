@@ -1,8 +1,8 @@
 //! Says which log lines must precede which. merge.rs orders the lines of all nodes accordingly, and the web page draws
 //! arrows between them.
 //!
-//! Each line is an [`Event`], whose field `kind` holds its [`EventKind`]. A line *reports* at most one [`Cause`], and
-//! *requires* any number of causes. A line that reports a cause must precede the lines that require it. For example:
+//! Each line is an [`Event`]. A line *reports* at most one [`Cause`], and *requires* any number of causes.
+//! A line that reports a cause must precede the lines that require it. For example:
 //!
 //! ```text
 //! node_2 t1  VOTE  granted to node_1       reports   Granted { pre_vote: false, by: node_2, to: node_1, term: 1 }

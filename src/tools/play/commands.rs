@@ -78,7 +78,7 @@ impl VirtualCluster {
                 self.cut_all_except(is_within_group);
             }
 
-            // Comments (`Comment`), quiz questions, assertions and goals do not affect the cluster.
+            // Comments, quiz questions, assertions and goals do not affect the cluster.
             Instruction::Comment(_) | Instruction::Question(..) | Instruction::Claim(_) | Instruction::Goal(..) => {}
 
             // These two work only on the Python nodes that a student has written, not in the simulator.

@@ -19,7 +19,7 @@ pub fn why_impossible(line: &Event) -> Option<String> {
     None
 }
 
-/// Returns the roles in which a node can log this kind of event. `pre_vote` tells a pre-vote from a vote.
+/// Returns the roles in which a node can log this kind of event.
 fn possible_roles(kind: &EventKind) -> &'static [Role] {
     match kind {
         EventKind::Start { .. } => &[Follower],

@@ -11,7 +11,7 @@ use crate::types::NodeId;
 pub enum Finding {
     /// The claim holds, and these lines are the evidence.
     Holds(Vec<usize>),
-    /// A `see` claim failed: node `node` (or any node or client, if `None`) has no matching line. `nearest` is the line
+    /// A `see` claim failed: `node` (or any node or client, if `None`) has no matching line. `nearest` is the line
     /// that matches the most words of the claim.
     Missing { node: Option<NodeId>, nearest: Option<usize> },
     /// A `never` claim failed: the forbidden line appeared, at this index.

@@ -12,7 +12,6 @@ const STORY: &str = "lab 3\ntimer 1\ndeliver\nappend 1 \"x: y\"\ndeliver\n";
 /// Returns the story's error, or else the reason why its last failing claim does not hold.
 fn failure(script: &str) -> Option<String> {
     let run = super::super::story(script);
-    // `error` is the parse or execution error.
     run.error.clone().or_else(|| run.failed_claims().pop())
 }
 

@@ -1,7 +1,7 @@
 //! Checks the complete log output of a cluster, and returns a verdict for each Raft property.
 //!
 //! An [`Audit`] finds the violations in the lines of one cluster. This file passes the lines to it, and decides what a
-//! violation proves. A line is *verified* (`is_verified`) if the checksum at its end is valid. An unverified line may
+//! violation proves. A line is *verified* if the checksum at its end is valid. An unverified line may
 //! have been edited, so a violation that depends on one proves nothing. There are therefore two passes: a violation in
 //! the verified lines alone is proven, and one that appears only with all lines is inconclusive.
 
@@ -53,12 +53,12 @@ pub struct Verdicts {
 }
 
 impl Verdicts {
-    /// Returns whether no property is proven to be violated ([`Verdict::Violated`]).
+    /// Returns whether no property is proven to be violated.
     pub fn holds(&self) -> bool {
         !self.verdicts.values().any(|verdict| matches!(verdict, Verdict::Violated(_)))
     }
 
-    /// Returns the properties with an inconclusive verdict ([`Verdict::Inconclusive`]), each with its first violation.
+    /// Returns the properties with an inconclusive verdict, each with its first violation.
     pub fn inconclusive(&self) -> impl Iterator<Item = (Property, &ViolationReport)> {
         self.verdicts.iter().filter_map(|(property, verdict)| match verdict {
             Verdict::Inconclusive(report) => Some((*property, report)),
