@@ -8,6 +8,7 @@ mod parser;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
+use raft_lab::text::split_plain_prefix;
 use raft_lab::types::NodeId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,20 +135,32 @@ impl fmt::Display for Json {
     }
 }
 
-/// Writes a quoted string with JSON escapes (RFC 8259 §7). The nodes' wire protocol uses different escapes, so its
-/// quoting code cannot be reused here.
+/// Writes a quoted string with JSON escapes (RFC 8259 §7), which differ from those of the nodes' wire protocol.
 fn write_string(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')?;
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => write!(f, "\\{c}")?,
-            '\n' => f.write_str("\\n")?,
-            '\t' => f.write_str("\\t")?,
-            c if c.is_control() => write!(f, "\\u{:04x}", u32::from(c))?,
-            c => f.write_char(c)?,
-        }
+
+    let mut unwritten = text;
+    loop {
+        let (plain, rest) = split_plain_prefix(unwritten);
+        f.write_str(plain)?;
+
+        let Some(c) = rest.chars().next() else { break };
+        write_escaped(f, c)?;
+        unwritten = &rest[c.len_utf8()..];
     }
+
     f.write_char('"')
+}
+
+/// Writes one character of a string, as an escape if it needs one.
+fn write_escaped(f: &mut fmt::Formatter<'_>, c: char) -> fmt::Result {
+    match c {
+        '"' | '\\' => write!(f, "\\{c}"),
+        '\n' => f.write_str("\\n"),
+        '\t' => f.write_str("\\t"),
+        c if c.is_control() => write!(f, "\\u{:04x}", u32::from(c)),
+        c => f.write_char(c),
+    }
 }
 
 fn write_array(f: &mut fmt::Formatter<'_>, items: &[Json], separator: &str) -> fmt::Result {
@@ -171,4 +184,41 @@ fn write_object(f: &mut fmt::Formatter<'_>, members: &[(String, Json)], separato
         write!(f, ":{value}")?;
     }
     f.write_char('}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_character_round_trips_between_plain_text() {
+        let plain = "é😀 plain text ".repeat(3);
+        for c in ('\0'..='\u{2100}').chain(['\u{feff}', char::MAX]) {
+            let value = Json::string(format!("{plain}{c}{plain}{c}"));
+            let encoded = value.to_string();
+
+            assert!(!encoded.contains(char::is_control), "{encoded:?}");
+            assert_eq!(Json::parse(&encoded), Ok(value));
+        }
+    }
+
+    /// Records the length of each text that it is given.
+    struct PieceLengths(Vec<usize>);
+
+    impl Write for PieceLengths {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            self.0.push(text.len());
+            Ok(())
+        }
+    }
+
+    /// One call per character would take most of the time of a long HTTP read.
+    #[test]
+    fn plain_text_is_written_in_one_piece() {
+        let text = "größe ".repeat(1000);
+        let mut lengths = PieceLengths(Vec::new());
+
+        write!(lengths, "{}", Json::string(&text)).unwrap();
+        assert_eq!(lengths.0, [1, text.len(), 1]);
+    }
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::RangeInclusive;
 
+use raft_lab::text::split_plain_prefix;
 use raft_lab::text::utf16::in_utf8;
 
 use super::Json;
@@ -214,6 +215,10 @@ impl Parser<'_> {
 
         let mut decoded = String::new();
         loop {
+            let (plain, _) = split_plain_prefix(&self.text[self.offset..]);
+            decoded.push_str(plain);
+            self.offset += plain.len();
+
             match self.peek() {
                 Some('"') => break,
                 Some('\\') => {

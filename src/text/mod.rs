@@ -38,6 +38,8 @@ pub use numbers::{MAX_NUMBER, number, push_hex};
 pub(crate) use numbers::{hex, push_number};
 #[cfg(feature = "client")]
 pub(crate) use quote::differs_from_legacy_quoting;
+#[cfg(feature = "client")]
+pub use quote::split_plain_prefix;
 pub use quote::{
     QuoteScanner, escape_controls, escape_free_text, is_hidden, push_free_text, quote, quote_excerpt, truncate_chars,
     unquote,
