@@ -72,9 +72,13 @@ fn print_introduction(
     if config.is_live {
         narrator.print_paragraph("Running on your cluster. If you interrupt this, run:")?;
         narrator.print_shell_command(&config.options.client_command("heal"))?;
-    } else {
-        narrator.print_paragraph("Running on a temporary cluster. To use your own cluster instead, add --live.")?;
+
+        // The timers in `settings` are only assumed, so leave them out.
+        let pre_vote = if settings.pre_vote { "on" } else { "off" };
+        return narrator.print_paragraph(&format!("Settings: {} nodes, pre-vote {pre_vote}.", scenario.size));
     }
+
+    narrator.print_paragraph("Running on a temporary cluster. To use your own cluster instead, add --live.")?;
 
     // Omit "faults on" from the summary, because that is true of every scenario.
     let shown_settings = Settings { faults: false, ..settings.clone() };

@@ -155,6 +155,8 @@ fn scenarios_run_on_live_cluster_with_pre_vote() {
     assert_eq!(output.status.code(), Some(0), "{printed}\n{}", cluster.recent_output());
     assert!(printed.contains("\n2 of 2 scenarios passed\n"), "{printed}");
     assert!(printed.contains("Both say yes."), "the pre-vote is not narrated:\n{printed}");
+    // The client cannot ask for the heartbeat interval, so it must not state one.
+    assert!(printed.contains("Settings: 3 nodes, pre-vote on.\n"), "{printed}");
     // The command must stay on one line, however long the client's path is.
     assert!(shorten_client_path(&printed).contains("$ client heal\n"), "{printed}");
     cluster.flush_log_lines();
