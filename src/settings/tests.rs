@@ -145,9 +145,8 @@ fn manual_lists_each_setting_with_its_option_and_default() {
         }
     }
     let page = crate::test_util::manual::read("client/docs/cluster.md").replace('`', "");
-    // The settings are in several tables, each with this header.
-    let tables = page.split("| variable | option | default | meaning |\n").skip(1);
-    let rows = tables.flat_map(|table| table.lines().skip(1).take_while(|line| line.starts_with('|')));
+    let (_, table) = page.split_once("| variable | option | default | meaning |\n").expect("a table of settings");
+    let rows = table.lines().skip(1).take_while(|line| line.starts_with('|'));
     let rows = rows.map(|row| Vec::from_iter(row.split('|').map(str::trim)));
     let actual: BTreeMap<_, _> = rows.map(|cells| (cells[1], (cells[2], cells[3].to_owned()))).collect();
     assert_eq!(actual, expected, "update \"Settings\" in client/docs/cluster.md");

@@ -87,18 +87,5 @@ fn client_requests_are_valid_and_complete() {
     for request in &requests {
         assert!(is_request(request), "invalid request: {request}");
     }
-    // `help` is for people, so it is no part of the reference.
-    let kinds = Request::kinds().into_iter().filter(|kind| *kind != "help").collect();
-    assert_all_kinds_occur(kinds, &requests);
-}
-
-#[test]
-fn readme_quotes_lines_of_this_page() {
-    let readme = manual::read("README.md");
-    let quoted = readme.lines().filter(|line| line.contains('→') && line.contains(" term="));
-    let quoted = Vec::from_iter(quoted);
-    assert!(!quoted.is_empty(), "README.md shows no message between nodes");
-    for line in quoted {
-        assert!(PAGE.lines().any(|original| original == line), "not in the recorded exchange: {line}");
-    }
+    assert_all_kinds_occur(Request::kinds(), &requests);
 }

@@ -188,12 +188,9 @@ for path in glob.glob('/files/good.py') + glob.glob('/out/**/good.py', recursive
     let [exam_commands, teacher_commands] = docs.each_ref().map(|doc| {
         doc.lines().filter(|line| line.starts_with("docker ") && line.contains(" raft-lab-exam ")).collect::<Vec<_>>()
     });
-    let ([build_command, student_command, ..], [teacher_build_command, linux_command]) =
-        (&exam_commands[..], &teacher_commands[..])
-    else {
+    let ([build_command, student_command, ..], [linux_command]) = (&exam_commands[..], &teacher_commands[..]) else {
         panic!("{exam_commands:?} {teacher_commands:?}")
     };
-    assert_eq!(build_command, teacher_build_command);
     build_image();
     let build_output = run_in_shell(build_command, "");
     assert!(build_output.status.success(), "{build_output:?}");
@@ -570,7 +567,10 @@ fn image_is_set_up_correctly(_: &ComposeCluster) {
     // The hint for a denied file must also help a user who has already passed `-u`.
     let stderr = run_in_shell("docker exec -u 1000 node_1 client verify /data/wal.1", "").stderr;
     let stderr = String::from_utf8_lossy(&stderr);
-    assert!(["$(id -u)", "-u 0", ":z", "home directory"].iter().all(|part| stderr.contains(part)), "{stderr}");
+    assert!(
+        ["$(id -u)", "-u 0", ":z", "home directory"].iter().all(|part| stderr.contains(part)),
+        "{stderr}"
+    );
     // Neither the health check nor `client status` may cause a log line. Ignore the lines that a leader logs for reads.
     let logs = docker(&["logs", "node_2"]).replace(" CLIENT     read: ", "");
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");

@@ -101,9 +101,8 @@ pub fn cut_out_dead_leader() {
     assert!(page.contains(lines[1]), "the page lacks the election: {}", lines[1]);
 }
 
-/// Runs the manual's other Docker commands for the file that [`check_and_save`] has written.
+/// Runs the teacher's command on the file that [`check_and_save`] has written.
 pub fn use_saved_run() {
-    run_manual_command(&page_command("client/docs/log.md", "--html"), WORK_DIR);
     let handed_in = Path::new(WORK_DIR).join("handed-in");
     fs::create_dir_all(&handed_in).unwrap();
     fs::copy(Path::new(WORK_DIR).join("run.log"), handed_in.join("Zoë Doe.log")).unwrap();

@@ -1,9 +1,10 @@
-//! Checks that a reader can find each page of the manual, and is warned before a command deletes something.
+//! Checks that a reader can find each page and section of the manual, and is warned before a command deletes something.
 
 use std::collections::BTreeMap;
 
 use crate::fail_if_any;
 use crate::project::{read, read_files};
+use crate::rust_source::text_before;
 
 fn pages() -> BTreeMap<String, String> {
     read_files(&["README.md", "src", "client", "tests"], &[".md"])
@@ -20,6 +21,28 @@ fn readme_links_to_every_page() {
     }
 
     fail_if_any(errors, "Add the page to a table at the end of README.md.");
+}
+
+/// A page need not have a list of contents. `references.rs` checks that the links of such a list work.
+#[test]
+fn lists_of_contents_have_every_section() {
+    let mut errors = Vec::new();
+    let mut list_count = 0;
+    for (path, text) in pages() {
+        let Some(contents) = text.split("\n\n").find(|paragraph| paragraph.starts_with("**Contents:**")) else {
+            continue;
+        };
+        list_count += 1;
+
+        let listed = Vec::from_iter(contents.split('[').skip(1).map(|link| text_before(link, "]")));
+        let headings = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("## ")));
+        if listed != headings {
+            errors.push(format!("{path}: {headings:?}"));
+        }
+    }
+
+    fail_if_any(errors, "List these sections under Contents, in this order.");
+    assert!(list_count >= 5, "only {list_count} lists found: the scanner is broken");
 }
 
 /// The paragraph above a code block must say "delete" if a command in the block deletes data or log output.

@@ -3,7 +3,7 @@
 
 use crate::fail_if_any;
 use crate::project::{read, read_files};
-use crate::rust_source::non_test_code;
+use crate::rust_source::{non_test_code, text_before};
 
 const PAGE: &str = "client/docs/data.md";
 
@@ -65,14 +65,14 @@ fn advice_for_five_nodes_names_every_further_container() {
     let containers = Vec::from_iter(after_profile.filter_map(|text| text.lines().next()));
     assert_eq!(containers.len(), 3, "only {containers:?} found: the scanner is broken");
 
-    let mut errors = Vec::new();
-    for path in [PAGE, "client/docs/backup.md", "client/docs/cluster.md"] {
-        let page = read(path);
-        let names_all = |paragraph: &str| containers.iter().all(|container| paragraph.contains(container));
-        if !page.split("\n\n").any(|paragraph| paragraph.contains("five nodes") && names_all(paragraph)) {
-            errors.push(path.to_owned());
-        }
+    let cluster_page = read("client/docs/cluster.md");
+    let (_, rest) = cluster_page.split_once("### Commands for five nodes\n").expect("the section exists");
+    let section = text_before(rest, "\n#");
+    for container in containers {
+        assert!(section.contains(container), "\"Commands for five nodes\" lacks {container}");
     }
 
-    fail_if_any(errors, &format!("The paragraph about five nodes must name {containers:?}."));
+    for path in [PAGE, "client/docs/backup.md"] {
+        assert!(read(path).contains("(cluster.md#commands-for-five-nodes)"), "{path} must link to that section");
+    }
 }

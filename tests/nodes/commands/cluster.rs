@@ -125,8 +125,8 @@ fn wait_for_pids_to_exit(pids: &[String]) {
     }
 }
 
-/// "Settings" in client/docs/cluster.md says to give the options of its tables to `client cluster`. If the command
-/// lacks one of them, the row of that option must show what to type instead.
+/// "Settings" in client/docs/cluster.md says to give the options of its table to `client cluster`. If the command
+/// lacks one of them, the row of that option must say so.
 #[test]
 fn each_setting_in_the_manual_works_with_client_cluster() {
     let page = manual::read("client/docs/cluster.md");
@@ -139,7 +139,8 @@ fn each_setting_in_the_manual_works_with_client_cluster() {
     assert!(!rows.is_empty(), "the section has no options");
     for row in rows {
         let option = row.split('`').nth(3).unwrap();
-        assert!(help.contains(option) || row.contains("`client cluster "), "`client cluster` has no option {option}");
+        let is_for_node_only = row.contains("`client node` only");
+        assert_eq!(help.contains(option), !is_for_node_only, "`client cluster --help` contradicts {row}");
     }
 }
 

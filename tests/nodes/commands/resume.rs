@@ -47,7 +47,7 @@ fn numbered_lines(count: usize) -> String {
 #[test]
 fn manual_shows_the_hint_and_how_to_use_it() {
     let page = manual::read("client/README.md");
-    let command = "cat strings.txt | docker exec -i lab client append - --resume ";
+    let command = "cat strings.txt | client append - --resume ";
     let session_in_page = page.lines().find_map(|line| line.strip_prefix(command)).expect("a command that resumes");
 
     let cluster = TestCluster::start(1);

@@ -27,9 +27,9 @@ fn listener_and_timers_have_their_own_threads() {
 
 #[test]
 fn documentation_names_every_running_thread() {
-    let library = manual::read("src/lib.rs");
-    let (_, rest) = library.split_once("//! # Threads").expect("the section exists");
-    let (section, _) = rest.split_once("//! # ").expect("another section follows");
+    let page = manual::read("src/README.md");
+    let (_, rest) = page.split_once("\n## The threads\n").expect("the section exists");
+    let (section, _) = rest.split_once("\n## ").expect("another section follows");
 
     let cluster = TestCluster::start(3);
     cluster.wait_for_leader();
@@ -39,6 +39,6 @@ fn documentation_names_every_running_thread() {
     let program = fs::read_to_string(format!("/proc/{}/comm", cluster.pid(1))).unwrap();
     for name in names.iter().filter(|name| *name != program.trim_end()) {
         let without_number = name.trim_end_matches(|c: char| c.is_ascii_digit());
-        assert!(section.contains(without_number), "\"Threads\" in src/lib.rs lacks the thread {name}");
+        assert!(section.contains(without_number), "\"The threads\" in src/README.md lacks the thread {name}");
     }
 }
