@@ -200,24 +200,11 @@ fn other_data_error(options: &Options, reader: &mut PageReader) -> Failure {
     }
 
     let problem = "the cluster has the strings of the demo; nothing was imported";
-    if options.runner() != Runner::Compose {
-        let help = "start a cluster with a new data directory, as `client cluster` does without --data-dir";
-        return Failure::Failed(format!("{problem}\nhelp: {help}"));
-    }
-
-    let commands = if options.cluster.size() == 5 {
-        "In bash and zsh:
-  docker compose --profile five down -v
-  CLUSTER_SIZE=5 docker compose --profile five up -d node_1 node_2 node_3 node_4 node_5 web web_five"
-    } else {
-        "Run:
-  docker compose down -v
-  docker compose up -d node_1 node_2 node_3 web"
+    let help = match options.runner() {
+        Runner::Compose => format!("to start a new cluster without the demo, {RESTORE_HELP}"),
+        _ => "start a cluster with a new data directory, as `client cluster` does without --data-dir".to_string(),
     };
-    Failure::Failed(format!(
-        "{problem}\nhelp: start a new cluster without the demo. To keep the log output, {RESTORE_HELP}. \
-         Otherwise delete it with the data. {commands}"
-    ))
+    Failure::Failed(format!("{problem}\nhelp: {help}"))
 }
 
 fn has_only_demo_strings(reader: &mut PageReader) -> Result<bool, Failure> {

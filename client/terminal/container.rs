@@ -9,10 +9,9 @@ use std::io::{self, ErrorKind};
 /// only the former joins the cluster's network, which some commands need.
 const MOUNT_HINT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
 /// The hint for a permission error. On Linux, a mounted file belongs to its owner on the host, so the container's
-/// default user may lack access to it. A rootless engine maps that owner to root.
-const USER_HINT: &str = "On Linux, add -u \"$(id -u)\" after run --rm, or -u 0 with rootless Docker. SELinux also \
-                         needs :z on the mount, which relabels the directory, so never use it on a home directory. \
-                         See client/docs/troubleshooting.md";
+/// default user may lack access to it.
+const USER_HINT: &str = "On Linux, add -u \"$(id -u)\" after run --rm. With rootless Docker or SELinux, see \
+                         \"Permission denied in a mounted directory\" in client/docs/troubleshooting.md";
 
 /// Returns true inside this project's Docker images. `Dockerfile` and `client/exam/Dockerfile` set `RAFT_LAB_IMAGE`.
 pub fn in_project_container() -> bool {

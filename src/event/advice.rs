@@ -13,19 +13,15 @@ pub const LOST_MAJORITY_HELP: &str = "delete no data, and see \"A single survivi
 /// For a node that belongs to another cluster. Each cluster may have strings that exist nowhere else.
 pub const TWO_CLUSTERS_HELP: &str = "delete no data, and see \"Data of two clusters\" in client/docs/data.md";
 
-/// For a node whose disk is not the registered one. `readmit_command` includes its backticks.
+/// For a node whose disk is not the registered one. It has both forms of the command, because a node does not know
+/// whether it runs under Docker.
 ///
 /// A backup has the id of the registered disk, and so has a directory that the user has left behind in a move. The
 /// other nodes would trust it, although it lacks the newer votes and entries. They could then lose committed entries.
-pub fn lost_disk_help(node: NodeId, readmit_command: &str) -> String {
+pub(crate) fn lost_disk_help(node: NodeId) -> String {
     format!(
         "restart {node} with the last directory that worked, if that is unchanged, but never with a backup or an \
-         older one. Otherwise, if a majority still has its disks, run {readmit_command}. See \"A lost disk\" in \
-         client/docs/data.md"
+         older one. Otherwise, if a majority still has its disks, run `client readmit {node}` (with Docker: \
+         `docker exec lab client readmit {node}`). See \"A lost disk\" in client/docs/data.md"
     )
-}
-
-/// Returns both forms of the command, because a node does not know whether it runs under Docker.
-pub(crate) fn readmit_commands(node: NodeId) -> String {
-    format!("`client readmit {node}` (with Docker: `docker exec lab client readmit {node}`)")
 }

@@ -45,7 +45,7 @@ mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::event::advice::{LOST_MAJORITY_HELP, lost_disk_help, readmit_commands};
+use crate::event::advice::{LOST_MAJORITY_HELP, lost_disk_help};
 use crate::types::message::{Body, Message};
 use crate::types::{DiskId, Distrust, Hello, Identity, NodeId, Term, majority};
 pub use registry::Registrations;
@@ -251,7 +251,7 @@ impl Trust {
             return format!("{prefix}: ignored; a majority has lost its disks; help: {LOST_MAJORITY_HELP}");
         }
 
-        let help = lost_disk_help(node, &readmit_commands(node));
+        let help = lost_disk_help(node);
         format!("{prefix} and is ignored, because it has lost its votes and entries; help: {help}")
     }
 }

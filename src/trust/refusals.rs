@@ -18,7 +18,7 @@
 
 use super::{Registrations, Trust};
 use crate::event::Reason;
-use crate::event::advice::{lost_disk_help, readmit_commands};
+use crate::event::advice::lost_disk_help;
 use crate::types::{DiskId, Hello, NodeId, Term};
 
 /// What a node must do about a peer's refusal of its disk.
@@ -52,7 +52,7 @@ impl Trust {
                 Some(dir) => format!(" in {dir}"),
                 None => String::new(),
             };
-            let help = lost_disk_help(node, &readmit_commands(node));
+            let help = lost_disk_help(node);
             format!(
                 "{peer} expects this node to have disk {expected_disk}, but it has disk {local_disk}{location}, so it \
                  neither votes nor starts elections; help: {help}"

@@ -568,7 +568,7 @@ fn image_is_set_up_correctly(_: &ComposeCluster) {
     let stderr = run_in_shell("docker exec -u 1000 node_1 client verify /data/wal.1", "").stderr;
     let stderr = String::from_utf8_lossy(&stderr);
     assert!(
-        ["$(id -u)", "-u 0", ":z", "home directory"].iter().all(|part| stderr.contains(part)),
+        ["$(id -u)", "rootless", "SELinux", "troubleshooting.md"].iter().all(|part| stderr.contains(part)),
         "{stderr}"
     );
     // Neither the health check nor `client status` may cause a log line. Ignore the lines that a leader logs for reads.

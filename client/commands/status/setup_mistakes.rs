@@ -18,6 +18,8 @@ use raft_lab::wire::fault::Fault;
 
 use crate::net::status::{PolledNode, connect_with_status, statuses_of};
 
+const CONNECTION_MANUAL: &str = "See \"If nodes do not connect\" in client/docs/cluster.md";
+
 /// A node that has run for a shorter time may still be setting up its connections.
 const STARTUP_TIME: Duration = Duration::from_secs(5);
 /// The time that a node gets to replace a lost connection.
@@ -50,9 +52,8 @@ fn describe_size_mismatch(nodes: &[PolledNode]) -> Option<String> {
     let size_of_each_node = statuses_of(nodes).map(|status| (status.node, status.size)).collect();
     let sizes = describe_disagreement(size_of_each_node)?;
     Some(format!(
-        "These nodes are not one cluster: the cluster size is {sizes}; help: start all nodes with the same --peers or \
-         --cluster-size (CLUSTER_SIZE). Choose the size of the nodes that have your strings, because a node needs \
-         another, empty data directory to change its size. Keep its old one"
+        "These nodes are not one cluster: the cluster size is {sizes}; help: delete no data, and start all nodes with \
+         the size of those that have your strings. {CONNECTION_MANUAL}"
     ))
 }
 
@@ -68,8 +69,7 @@ fn describe_duplicate_node(nodes: &[PolledNode]) -> Option<String> {
     let address_list = join_with_and(addresses);
     Some(format!(
         "{node} answers at {address_list}: either two nodes have the same --id, or --cluster (CLUSTER) lists one node \
-         twice; help: correct the --id or the list. A node that gets a new --id needs its own data directory or, if it \
-         has none yet, another, empty one"
+         twice; help: correct the --id or the list. {CONNECTION_MANUAL}"
     ))
 }
 
@@ -143,8 +143,8 @@ pub fn describe_missing_connections(missing_connections: &MissingConnections) ->
     for (target, sources) in missing_connections {
         let source_list = join_with_and(sources);
         lines += &format!(
-            "{source_list} cannot connect to {target}, although {target} is running; help: check the firewall, --id \
-             and --listen of {target}, and its address in --peers on all nodes\n"
+            "{source_list} cannot connect to {target}, although {target} is running; help: check the firewall and \
+             the address of {target}. {CONNECTION_MANUAL}\n"
         );
     }
     lines

@@ -12,7 +12,7 @@
 //! node_1:missing-entry   In node_1's own status: its log has a problem. So does `conflicting-log`.
 //! ```
 
-use raft_lab::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP, lost_disk_help};
+use raft_lab::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP};
 use raft_lab::types::{Distrust, EntryId, NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
 
@@ -131,7 +131,7 @@ fn describe_untrusted_node(
     let warning = |problem: &str, help: &str| format!("{node} {problem} and is not trusted; help: {help}\n");
 
     match untrusted.reason {
-        Some(Distrust::OtherDisk) if has_intact_majority => warning("has a new disk", &new_disk_help(options, node)),
+        Some(Distrust::OtherDisk) if has_intact_majority => warning("has a new disk", &new_disk_help(node)),
         Some(Distrust::OtherDisk) => warning("has a new disk (no majority has kept its data)", LOST_MAJORITY_HELP),
         Some(Distrust::OtherCluster) => warning("has the disk of another cluster", TWO_CLUSTERS_HELP),
         Some(Distrust::BeingReadmitted) => warning("is being readmitted", "wait until the leader has committed that"),
@@ -143,10 +143,12 @@ fn describe_untrusted_node(
     }
 }
 
-fn new_disk_help(options: &Options, node: NodeId) -> String {
-    let readmit_command = options.client_command(&format!("readmit {node}"));
-    let help = lost_disk_help(node, &format!("`{readmit_command}`"));
-    format!("{help}. If the node's last start was with an empty directory, its ERROR line names that directory")
+/// The other nodes would trust a backup, although it lacks the newer votes and entries.
+fn new_disk_help(node: NodeId) -> String {
+    format!(
+        "if you still have {node}'s last data directory, unchanged, restart {node} with it. Do not use a backup. \
+         Otherwise follow \"A lost disk\" in client/docs/data.md"
+    )
 }
 
 /// Returns the line for a node whose disk the log has not registered yet. Unlike the other reasons, this is no loss

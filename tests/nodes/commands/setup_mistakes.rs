@@ -120,7 +120,10 @@ fn forgotten_id_is_named() {
     cluster.start_node_with(3, command);
 
     let places = format!("node_2 answers at {} and {}: ", cluster.address(2), cluster.address(3));
-    wait_for_only_note(&addresses(&cluster), &[&places, "the same --id", "lists one node twice", "another, empty one"]);
+    wait_for_only_note(
+        &addresses(&cluster),
+        &[&places, "the same --id", "lists one node twice", "If nodes do not connect"],
+    );
 }
 
 #[test]

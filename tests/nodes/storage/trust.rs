@@ -91,16 +91,18 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
 
     // The other nodes would trust a backup of the directory, although it lacks votes and entries.
-    let help = format!(
+    let status_help = format!(
+        "help: if you still have node_{follower}'s last data directory, unchanged, restart node_{follower} with it. \
+         Do not use a backup. Otherwise follow \"A lost disk\""
+    );
+    assert!(client_harness::utf8(&status.stdout).contains(&status_help), "{status:?}");
+
+    let logged_help = format!(
         "help: restart node_{follower} with the last directory that worked, if that is unchanged, but never with a \
          backup or an older one"
     );
-    assert!(client_harness::utf8(&status.stdout).contains(&help), "{status:?}");
-    // The hint needs its condition, because a node that starts with an older directory of its own names none.
-    let directory_hint = "If the node's last start was with an empty directory, its ERROR line names that directory";
-    assert!(client_harness::utf8(&status.stdout).contains(directory_hint), "{status:?}");
     for node in 1..=3 {
-        cluster.wait_for_log_lines(node, &help, 1);
+        cluster.wait_for_log_lines(node, &logged_help, 1);
     }
 }
 
@@ -116,8 +118,8 @@ fn different_cluster_sizes_are_named_in_the_log_output_and_by_status() {
     cluster.wait_for_log_lines(3, " COMMIT ", 1);
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let notes = Vec::from_iter(client_harness::utf8(&status.stdout).lines().skip(4));
-    let expected = format!("the cluster size is 1 on node_1, 3 on node_2 and node_3; {help}");
-    assert!(matches!(notes[..], [note] if note.contains(&expected) && note.contains("Keep its old one")), "{status:?}");
+    let expected = "the cluster size is 1 on node_1, 3 on node_2 and node_3; help: delete no data";
+    assert!(matches!(notes[..], [note] if note.contains(expected)), "{status:?}");
 }
 
 /// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The survivor may then have
