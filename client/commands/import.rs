@@ -201,7 +201,7 @@ fn other_data_error(options: &Options, reader: &mut PageReader) -> Failure {
 
     let problem = "the cluster has the strings of the demo; nothing was imported";
     let help = match options.runner() {
-        Runner::Compose => format!("to start a new cluster without the demo, {RESTORE_HELP}"),
+        Runner::Compose => format!("to replace them, {RESTORE_HELP}"),
         _ => "start a cluster with a new data directory, as `client cluster` does without --data-dir".to_string(),
     };
     Failure::Failed(format!("{problem}\nhelp: {help}"))

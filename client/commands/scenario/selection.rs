@@ -114,7 +114,7 @@ fn explain_bad_selector(selector: &str, open_error: &io::Error) -> String {
     // `client play` has stories and puzzles (levels) of its own.
     let belongs_to_play = PAGE_STORIES.iter().chain(LEVELS).any(|story| story.name == selector);
     if belongs_to_play {
-        return format!("{selector} runs only in the simulated cluster: client play {selector}");
+        return format!("{selector} is a built-in story of the simulated cluster: client play {selector}");
     }
 
     let builtin_names = SCENARIOS.iter().map(|scenario| scenario.name);

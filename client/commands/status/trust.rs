@@ -143,11 +143,11 @@ fn describe_untrusted_node(
     }
 }
 
-/// The other nodes would trust a backup, although it lacks the newer votes and entries.
+/// The other nodes would trust a backup or an older directory, although it lacks the newer votes and entries.
 fn new_disk_help(node: NodeId) -> String {
     format!(
-        "if you still have {node}'s last data directory, unchanged, restart {node} with it. Do not use a backup. \
-         Otherwise follow \"A lost disk\" in client/docs/data.md"
+        "if the last directory that worked for {node} is unchanged, restart {node} with it. Never use a backup or an \
+         older directory. See \"A lost disk\" in client/docs/data.md"
     )
 }
 

@@ -344,7 +344,7 @@ fn invalid_scenario_is_rejected() {
             "",
             "unknown story \"20\"; expected all, four-runs, a number from 1 to 19, a file, or one of typical-run",
         ),
-        (&["scenario", "figure7"], "", "figure7 runs only in the simulated cluster: client play figure7"),
+        (&["scenario", "figure7"], "", "figure7 is a built-in story of the simulated cluster: client play figure7"),
         (&["scenario", "-"], "lab 3\nappend 1 \"ä\" # note", "a comment needs its own line"),
         (&["scenario", "-"], "lab 3\nappend 1 \"ä #\" b", "expected one string"),
         (&["scenario", "-"], "lab 3\nsee 1: LEADER #14qztk", "#14qztk is not allowed in a claim"),

@@ -92,8 +92,8 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
 
     // The other nodes would trust a backup of the directory, although it lacks votes and entries.
     let status_help = format!(
-        "help: if you still have node_{follower}'s last data directory, unchanged, restart node_{follower} with it. \
-         Do not use a backup. Otherwise follow \"A lost disk\""
+        "help: if the last directory that worked for node_{follower} is unchanged, restart node_{follower} with it. \
+         Never use a backup or an older directory. See \"A lost disk\""
     );
     assert!(client_harness::utf8(&status.stdout).contains(&status_help), "{status:?}");
 
