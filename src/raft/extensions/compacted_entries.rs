@@ -16,7 +16,7 @@ use crate::types::checksum::chain_entry;
 use crate::types::message::{Body, Conflict};
 use crate::types::{EntryId, Index, NodeId, Term};
 
-/// The report of step 2 is an AppendEntries with this prevLogTerm, which no entry has.
+/// The prevLogTerm with which the leader reports that it has no entry at that index (step 2). No entry has this term.
 const NO_ENTRY_TERM: Term = 0;
 
 impl Raft {
