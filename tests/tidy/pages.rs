@@ -20,7 +20,7 @@ fn readme_links_to_every_page() {
         }
     }
 
-    fail_if_any(errors, "Add the page to a table at the end of README.md.");
+    fail_if_any(errors, "Add the page to a table under \"Manual\" in README.md.");
 }
 
 /// A page need not have a list of contents. `references.rs` checks that the links of such a list work.

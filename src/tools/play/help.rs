@@ -38,7 +38,7 @@ impl CommandHelp {
     }
 }
 
-pub const COMMANDS: [CommandHelp; 21] = [
+pub const COMMANDS: [CommandHelp; 22] = [
     CommandHelp {
         usage: "lab 3",
         in_virtual_time: Some(
@@ -99,7 +99,13 @@ pub const COMMANDS: [CommandHelp; 21] = [
     },
     CommandHelp {
         usage: "put 1 \"pets\" \"cat\"",
-        in_virtual_time: Some("a client asks node_1 to replace the list of this key. append-to adds to the list"),
+        in_virtual_time: Some("a client asks node_1 to replace the list of this key"),
+        with_processes: Same,
+        with_student: Unsupported,
+    },
+    CommandHelp {
+        usage: "append-to 1 \"pets\" \"dog\"",
+        in_virtual_time: Some("a client asks node_1 to add to the list of this key"),
         with_processes: Same,
         with_student: Unsupported,
     },
