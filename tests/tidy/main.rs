@@ -7,7 +7,8 @@
 //! - `library.rs`: only whole modules are hidden from `cargo doc`, and no item has a second name.
 //! - `references.rs`: no reference to a file, function or heading that does not exist.
 //! - `shell_commands.rs`: the commands in the manual and in messages work in every user's shell.
-//! - `pages.rs`: README.md lists each page, a list of contents is complete, and a warning precedes a deletion.
+//! - `pages.rs`: README.md lists each page and quotes the measured speed, a list of contents is complete, and a warning
+//!   precedes a deletion.
 //! - `repairs.rs`: the page on repairs quotes the nodes' messages, and can be followed with five nodes.
 //! - `log_excerpt.rs`: the log lines in README.md are unedited.
 //!

@@ -1,4 +1,5 @@
 //! Checks that a reader can find each page and section of the manual, and is warned before a command deletes something.
+//! Also checks the figure in README.md.
 
 use std::collections::BTreeMap;
 
@@ -43,6 +44,17 @@ fn lists_of_contents_have_every_section() {
 
     fail_if_any(errors, "List these sections under Contents, in this order.");
     assert!(list_count >= 5, "only {list_count} lists found: the scanner is broken");
+}
+
+/// README.md quotes the first figure of client/docs/performance.md, and must follow when that is measured again.
+#[test]
+fn readme_quotes_the_measured_throughput() {
+    let page = read("client/docs/performance.md");
+    let (_, row) = page.split_once("| writes over TCP | **").expect("the table has this row");
+    let figure = text_before(row, "**");
+
+    let quotation = format!("[about {figure} strings of 64 bytes per second]");
+    assert!(read("README.md").contains(&quotation), "README.md must say {quotation}");
 }
 
 /// The paragraph above a code block must say "delete" if a command in the block deletes data or log output.
