@@ -29,7 +29,10 @@ fn columns_reports_invalid_input_with_hints() {
     fs::write(&log, &lines).unwrap();
     fs::write(&not_a_log, "hello\nworld\n").unwrap();
 
-    assert_failure(&run_columns(&[]), 2, &["columns expects files with log output, or - for standard input"]);
+    // Without a file, the command looks for `runs/`, which the project's directory has after `client cluster`.
+    let without_input = client_command(&[], &["columns"]).current_dir(dir.path()).output().unwrap();
+    assert_failure(&without_input, 2, &["columns expects files with log output, or - for standard input"]);
+
     assert_failure(&run_columns(&[&path("none")]), 2, &["cannot read", "none: "]);
     assert_failure(&run_columns(&[&not_a_log]), 1, &["other.txt contains no log lines"]);
     assert_failure(
