@@ -7,6 +7,7 @@ use std::fs;
 use std::path::Path;
 
 use super::{commit, key_value_lines, read_lines, releases_dir};
+use crate::common::client_harness::run_client;
 use crate::common::{TempDir, TestCluster, copy_dir};
 
 /// The writes before the snapshot, as pairs of a command and its arguments.
@@ -41,7 +42,10 @@ pub fn create_fixtures(release_dir: &Path) {
 
 /// Writes sample data to a new cluster, and saves it as a fixture.
 fn create_fixture(fixture: &Path, kind: Kind) {
-    let mut cluster = TestCluster::start(3);
+    // The other kinds restart their nodes with other settings, so only this one keeps its run.
+    let runs_dir = fixture.join("runs");
+    let keeps_run = [("RUNS_DIR", runs_dir.to_str().unwrap())];
+    let mut cluster = TestCluster::start_with(3, if kind == Kind::Plain { &keeps_run } else { &[] });
     cluster.wait_until_all_nodes_trusted();
 
     let early_retry = write_in_new_session(&cluster, &EARLY_WRITES);
@@ -65,6 +69,10 @@ fn create_fixture(fixture: &Path, kind: Kind) {
 
     save(cluster, fixture);
     fs::write(fixture.join("retry.txt"), early_retry + &late_retry).unwrap();
+
+    let export = run_client(&[], &["export", fixture.to_str().unwrap()]);
+    assert!(export.status.success(), "{export:?}");
+    fs::write(fixture.join("export.txt"), export.stdout).unwrap();
 }
 
 /// Returns the last request and its reply, as two lines of `retry.txt`.
@@ -161,7 +169,7 @@ fn new_fixture_has_keys_and_sessions_in_its_snapshot_and_after_it() {
 
 #[test]
 fn released_fixtures_have_keys_and_sessions_in_a_snapshot_and_after_it() {
-    for release in ["c5d832f", "d0f983f", "b321fd9", "3e4bf44", "d9f0a30"] {
+    for release in ["c5d832f", "d0f983f", "b321fd9", "3e4bf44", "d9f0a30", "04cb7d31", "9d9a8876"] {
         for fixture in ["snapshots", "lost-disk"] {
             assert_has_keys_and_sessions_in_both_formats(&releases_dir().join(release).join(fixture));
         }

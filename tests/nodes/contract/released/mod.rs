@@ -7,7 +7,9 @@
 //! - `lists.txt`: each key with its values.
 //! - `retry.txt`: requests that were already executed, each followed by its reply.
 //!
-//! `tests/released/export-1.txt` is a file of `client export`, in version 1 of its format.
+//! From 0.17.0 on, a fixture also has `export.txt`, which that release's `client export` has printed. The fixture
+//! `plain` has `runs/`, the log output that its nodes have kept. `tests/released/export-1.txt` is a further file in
+//! version 1 of the export format.
 //!
 //! The first release (commit 98df1f8) has additional fixtures, which `src/disk/format_tests.rs` describes.
 
@@ -19,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::thread;
 
-use super::programs::{node_command, run_with_stdin, utf8};
+use super::programs::{client_command, expect_exit, node_command, run_with_stdin, utf8};
 use crate::common::client_harness::{assert_success, run_client};
 use crate::common::{TempDir, TestCluster, copy_dir, free_port, manual, unescape_paths};
 
@@ -30,6 +32,18 @@ fn releases_dir() -> PathBuf {
 fn subdirs(path: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect()
+}
+
+fn all_fixtures() -> Vec<PathBuf> {
+    subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)).collect()
+}
+
+/// Returns the fixtures that have the file or directory `name`.
+fn fixtures_with(name: &str) -> Vec<PathBuf> {
+    let mut fixtures = all_fixtures();
+    fixtures.retain(|fixture| fixture.join(name).exists());
+    assert!(!fixtures.is_empty(), "no fixture has {name}");
+    fixtures
 }
 
 /// Starts three nodes on copies of the fixture's data directories.
@@ -114,7 +128,7 @@ fn data_of_every_release_opens_without_loss() {
     if let Ok(commit) = std::env::var("ADD_RELEASED") {
         generator::create_fixtures(&releases_dir().join(commit));
     }
-    let fixtures: Vec<PathBuf> = subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)).collect();
+    let fixtures = all_fixtures();
     assert!(fixtures.len() >= 6, "{fixtures:?}");
     // Check only three fixtures at a time, to stay below the limit on open files. A cluster needs about 11 files, and
     // the default limit on macOS is 256 for all tests together.
@@ -141,13 +155,47 @@ fn data_of_every_release_can_be_exported() {
     let dir = TempDir::new();
     let file = dir.path().join("export.txt");
 
-    for fixture in subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)) {
+    for fixture in all_fixtures() {
         println!("{}", fixture.display());
         let export = run_client(&[], &["export", fixture.to_str().unwrap()]);
         assert!(export.status.success() && utf8(&export.stderr).starts_with("exported "), "{export:?}");
 
         fs::write(&file, export.stdout).unwrap();
         assert_imports_to(&file, &read_lines(&fixture, "log.txt"), &read_lines(&fixture, "lists.txt"));
+    }
+}
+
+#[test]
+fn exported_file_of_every_release_can_be_imported() {
+    for fixture in fixtures_with("export.txt") {
+        println!("{}", fixture.display());
+        let file = fixture.join("export.txt");
+        assert_imports_to(&file, &read_lines(&fixture, "log.txt"), &read_lines(&fixture, "lists.txt"));
+    }
+}
+
+#[test]
+fn kept_run_of_every_release_is_read_whole_and_passes() {
+    for fixture in fixtures_with("runs") {
+        let runs_dir = fixture.join("runs");
+        let mut stored_lines = Vec::new();
+        for node in 1..=3 {
+            stored_lines.extend(read_lines(&runs_dir, &format!("1/node_{node}.1.log")));
+        }
+        stored_lines.sort();
+
+        let read_run = |arguments: &[&str]| {
+            let mut command = client_command(arguments);
+            command.env("RUNS_DIR", &runs_dir);
+            expect_exit(0, command, "")
+        };
+        let saved = read_run(&["columns", "--raw"]);
+        let mut saved_lines = Vec::from_iter(saved.lines());
+        saved_lines.sort_unstable();
+        assert_eq!(saved_lines, stored_lines, "{}", fixture.display());
+
+        let report = read_run(&["verify"]);
+        assert!(report.lines().last().unwrap().starts_with("run 1: PASS"), "{report}");
     }
 }
 
