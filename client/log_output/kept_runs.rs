@@ -1,12 +1,16 @@
 //! Selects one of the [runs](raft_lab::runs) that the nodes have kept, for a command that is given no file.
 
-use std::io::{self, ErrorKind};
+use std::env;
+use std::io::{self, ErrorKind, IsTerminal, Read};
 use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::sync::mpsc;
+use std::time::Duration;
 
 use raft_lab::runs::{self, Run};
+use raft_lab::stdio;
 use raft_lab::text::{escape_free_text, number, quote_excerpt};
 
+use crate::os::thread::start_thread;
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{Failure, print_stderr};
@@ -17,6 +21,9 @@ pub const LOCAL_RUNS_DIR: &str = "runs";
 pub const CHECK_COMMAND: &str = "docker compose run --rm client verify";
 /// The list shows this many runs before the selected one, and as many after it.
 const LISTED_NEIGHBOURS: usize = 4;
+/// How long to wait for input on a pipe. The pipe alone means nothing: `docker compose run -T` always provides one,
+/// which stays open and empty.
+const PIPED_INPUT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the directory that the variable `RUNS_DIR` names, as it does under Compose, or else [`LOCAL_RUNS_DIR`].
 pub fn runs_dir() -> PathBuf {
@@ -29,8 +36,8 @@ pub fn runs_dir() -> PathBuf {
 /// Returns the run that `--run` names, or else the newest. Lists the runs around it on standard error.
 pub fn select(command: &str, arguments: &Arguments) -> Result<Run, Failure> {
     let wanted_number = parse_run_flag(arguments)?;
-    if wanted_number.is_none() && is_stdin_a_file_with_text() {
-        // A verdict on the newest run would be taken for one on that file.
+    if wanted_number.is_none() && has_piped_input()? {
+        // A verdict on the newest run would be taken for one on that input.
         return Err(Failure::Usage("to read standard input, add -. To read a kept run, add --run N".to_string()));
     }
 
@@ -65,9 +72,19 @@ fn parse_run_flag(arguments: &Arguments) -> Result<Option<u64>, Failure> {
     Ok(Some(run_number))
 }
 
-/// A pipe means nothing, because `docker compose run -T` always provides one.
-fn is_stdin_a_file_with_text() -> bool {
-    fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file() && stdin.len() > 0)
+/// Returns true if standard input is a pipe or a file, and a byte arrives from it in time.
+fn has_piped_input() -> Result<bool, Failure> {
+    if io::stdin().is_terminal() {
+        return Ok(false);
+    }
+
+    // std cannot read with a timeout, so a thread reads. It may stay blocked until the program exits.
+    let (sender, receiver) = mpsc::channel();
+    start_thread("stdin", move || {
+        let has_byte = stdio::stdin().read_exact(&mut [0]).is_ok();
+        let _ = sender.send(has_byte);
+    })?;
+    Ok(receiver.recv_timeout(PIPED_INPUT_TIMEOUT).unwrap_or(false))
 }
 
 fn list(dir: &Path) -> Result<Vec<Run>, Failure> {

@@ -2,7 +2,7 @@
 //! are given no file.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Write};
 use std::path::Path;
 use std::process::{Output, Stdio};
 
@@ -173,13 +173,37 @@ fn wrong_selection_is_explained() {
     assert_verdict(&dir, &["--run", "1"], "run 1: PASS");
 }
 
+/// Returns a pipe that holds `text`. It stays open until its writing end is dropped.
+fn pipe_with(text: &str) -> (PipeReader, PipeWriter) {
+    let (reader, mut writer) = io::pipe().unwrap();
+    writer.write_all(text.as_bytes()).unwrap();
+    (reader, writer)
+}
+
 #[test]
-#[cfg(target_os = "linux")] // /dev/stdin
-fn file_on_standard_input_does_not_get_the_verdict_of_a_run() {
+fn standard_input_does_not_get_the_verdict_of_a_run() {
     let dir = stored_run();
-    let file = fs::File::open(concat!(env!("CARGO_MANIFEST_DIR"), "/client/wrong/two-votes.log")).unwrap();
-    let output = client_command(&["verify"]).current_dir(dir.path()).stdin(file).output().unwrap();
-    assert_failure(&output, 2, &["to read standard input, add -"]);
+    let file_path = dir.path().join("Zoë's run.log");
+    fs::write(&file_path, "größer\n").unwrap();
+
+    for arguments in [&["verify"][..], &["columns"], &["columns", "--raw"]] {
+        let (pipe, _writer) = pipe_with("größer\n");
+        let file = fs::File::open(&file_path).unwrap();
+        for stdin in [Stdio::from(pipe), Stdio::from(file)] {
+            let output = client_command(arguments).current_dir(dir.path()).stdin(stdin).output().unwrap();
+            assert_failure(&output, 2, &["to read standard input, add -"]);
+        }
+    }
+}
+
+#[test]
+fn run_is_checked_if_the_pipe_stays_empty_or_the_run_is_named() {
+    let dir = stored_run();
+    for (arguments, text) in [(&["verify"][..], ""), (&["verify", "--run=1"], "größer\n")] {
+        let (pipe, _writer) = pipe_with(text);
+        let output = client_command(arguments).current_dir(dir.path()).stdin(pipe).output().unwrap();
+        assert!(output.status.success() && utf8(&output.stdout).contains("run 1: PASS"), "{output:?}");
+    }
 }
 
 #[test]
@@ -293,7 +317,7 @@ impl LocalCluster {
     fn quit(mut self) -> String {
         self.type_line("quit");
         assert!(self.child.wait().unwrap().success());
-        std::io::read_to_string(self.child.stderr.take().unwrap()).unwrap()
+        io::read_to_string(self.child.stderr.take().unwrap()).unwrap()
     }
 }
 
