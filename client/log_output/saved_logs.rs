@@ -6,9 +6,9 @@
 //! different clusters apart.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{BufReader, ErrorKind};
-use std::path::Path;
+use std::fs::{self, File};
+use std::io::{BufReader, ErrorKind, Read};
+use std::path::{Path, PathBuf};
 
 use raft_lab::runs::Run;
 use raft_lab::stdio;
@@ -79,10 +79,12 @@ impl<'a> Input<'a> {
 
 fn read_run(mut reader: LogReader, run: &Run) -> Result<LogReader, Failure> {
     let names = run.file_names().map_err(|error| kept_runs::read_error(&run.dir, &error))?;
-    for name in names {
-        let path = run.dir.join(&name);
+    let lengths = current_lengths(names.iter().map(|name| run.dir.join(name)));
+
+    for (name, length) in names.iter().zip(lengths) {
+        let path = run.dir.join(name);
         match File::open(&path) {
-            Ok(file) => reader.read(&name, BufReader::new(file)).map_err(to_failure)?,
+            Ok(file) => reader.read(name, BufReader::new(file.take(length))).map_err(to_failure)?,
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(kept_runs::read_error(&path, &error)),
         }
@@ -91,6 +93,8 @@ fn read_run(mut reader: LogReader, run: &Run) -> Result<LogReader, Failure> {
 }
 
 fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Failure> {
+    let lengths = current_lengths(names.iter().map(PathBuf::from));
+
     for (index, name) in names.iter().enumerate() {
         let earlier_names = &names[..index];
         if earlier_names.contains(name) {
@@ -100,11 +104,22 @@ fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Fail
         if name == "-" {
             reader.read("(stdin)", stdio::stdin()).map_err(to_failure)?;
         } else {
-            let file = open_file(name)?;
+            let file = open_file(name)?.take(lengths[index]);
             reader.read(name, BufReader::new(file)).map_err(to_failure)?;
         }
     }
     Ok(reader)
+}
+
+/// Returns how many bytes to read from each file. Running nodes go on writing while the files are read one by one. So
+/// all files are cut at the same moment, or the first would seem to end early.
+fn current_lengths(paths: impl Iterator<Item = PathBuf>) -> Vec<u64> {
+    let current_length = |path| match fs::metadata(path) {
+        Ok(metadata) if metadata.is_file() => metadata.len(),
+        // A pipe has no length, and a run's notice may appear later.
+        _ => u64::MAX,
+    };
+    paths.map(current_length).collect()
 }
 
 /// Fails if checking `logs` would need too much memory. The command itself will need `extra_bytes`.

@@ -56,6 +56,12 @@ fn describe(logs: &Logs, hole: &Hole) -> Option<String> {
         }
         Hole::Changed { node, .. } => format!("the line from {node} at {location} may have been altered"),
         Hole::StartsLate { node, .. } => format!("the first lines from {node} are missing before {location}"),
+        Hole::EndsEarly { node, witness, witness_place, .. } => {
+            let witness_location = logs.format_place(*witness_place);
+            format!(
+                "the lines from {node} end early at {location}: {witness} still hears from it at {witness_location}"
+            )
+        }
         // A truncated last line is not reported, because no complete line is missing.
         Hole::CutOff { .. } => return None,
     };

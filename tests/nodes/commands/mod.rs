@@ -12,6 +12,7 @@ mod cluster_startup;
 mod columns;
 #[cfg(unix)] // pseudo-terminals
 mod console;
+mod early_ends;
 mod export;
 mod fault;
 mod kept_runs;

@@ -103,7 +103,7 @@ pub fn run_verify(arguments: &[&str], input: &str) -> (Option<i32>, String, Stri
 /// Runs `client verify` on `input`, and returns the report. Asserts that the exit code is `code`, and that the report
 /// contains all `parts`.
 #[track_caller]
-fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
+pub fn assert_report(input: &str, code: i32, parts: &[&str]) -> String {
     let (exit_code, report, stderr) = run_verify(&["-"], input);
     assert_eq!((exit_code, &*stderr), (Some(code), ""), "{report}");
     for part in parts {

@@ -14,7 +14,8 @@
 //!
 //! 1. `reader` parses the files. It strips prefixes and colours, and skips the output of other programs.
 //! 2. `processes` groups the lines by process, drops duplicates, and notes each [`Hole`]: missing or damaged lines.
-//! 3. `runs` separates unrelated experiments, and `merged` sorts the lines of each. The result is [`Logs`].
+//! 3. `runs` separates unrelated experiments, and `merged` sorts the lines of each. `early_ends` then finds the holes
+//!    that only the other nodes' lines show. The result is [`Logs`].
 //! 4. [`check_properties`] returns the [`Verdicts`], one per Raft property. [`ViolationReport`] describes a violation.
 //!
 //! All lines are kept in memory, and `memory` limits how much they may need.
@@ -22,6 +23,7 @@
 //! For a cluster that is still running, [`LiveChecker`] checks the lines as they arrive.
 
 mod clusters;
+mod early_ends;
 mod encoding;
 mod live;
 mod memory;

@@ -70,8 +70,11 @@ pub enum Hole {
     Missing { node: NodeId, first: u64, last: u64, place: FilePlace },
     /// A line was altered or cannot be parsed.
     Changed { node: NodeId, place: FilePlace },
-    /// The beginning of a process's output is missing: its lines have no marks, and the first is not a START line.
+    /// Lines are missing before `place`. Either it begins a process that has neither marks nor a START line, or it is
+    /// the node's first line, and other nodes have heard from an earlier process.
     StartsLate { node: NodeId, place: FilePlace },
+    /// A process's lines end at `place`, but the node `witness` still hears from it at `witness_place`.
+    EndsEarly { node: NodeId, place: FilePlace, witness: NodeId, witness_place: FilePlace },
     /// A process's last line is truncated, because the node was killed or is still running. No other line is missing.
     CutOff { node: NodeId, place: FilePlace },
 }
@@ -80,14 +83,14 @@ impl Hole {
     pub(super) fn node(&self) -> NodeId {
         match self {
             Hole::Missing { node, .. } | Hole::Changed { node, .. } => *node,
-            Hole::StartsLate { node, .. } | Hole::CutOff { node, .. } => *node,
+            Hole::StartsLate { node, .. } | Hole::EndsEarly { node, .. } | Hole::CutOff { node, .. } => *node,
         }
     }
 
     pub fn place(&self) -> FilePlace {
         match self {
             Hole::Missing { place, .. } | Hole::Changed { place, .. } => *place,
-            Hole::StartsLate { place, .. } | Hole::CutOff { place, .. } => *place,
+            Hole::StartsLate { place, .. } | Hole::EndsEarly { place, .. } | Hole::CutOff { place, .. } => *place,
         }
     }
 }

@@ -24,7 +24,7 @@ use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
 use super::repair::{looks_garbled, restore_ellipses};
 use super::strip::{contains_second_line, find_embedded_start, is_from_lab_container, parse_line_head, strip};
 use super::wrapped::{Fragment, MAX_LINE_BYTES, PendingLine};
-use super::{processes, runs};
+use super::{early_ends, processes, runs};
 use crate::event::mark::{Mark, RunId};
 use crate::event::notice::LINES_LOST;
 use crate::event::{EntryText, Event, EventKind};
@@ -161,6 +161,9 @@ impl LogReader {
                 logs.texts.insert(0, LINES_LOST.into());
             }
         }
+
+        logs.holes.extend(early_ends::find(&logs.lines));
+        logs.holes.sort_by_key(Hole::place);
         logs
     }
 
