@@ -58,7 +58,7 @@ use crate::terminal::output::{
 };
 
 /// The version of the checks. Increment it with every change that can alter a student's results.
-const EXAM_VERSION: u32 = 13;
+const EXAM_VERSION: u32 = 14;
 const CSV_FILE: OutputFileKind = OutputFileKind {
     flag: "--csv",
     description: "a table of client exam",

@@ -243,4 +243,6 @@ from http.server import BaseHTTPRequestHandler as Handler
 _log, _line = Handler.log_request, Handler.log_message
 Handler.log_request = lambda self, *a: None if type(self).log_message is _line else _log(self, *a)
 
-sys.path.insert(0, os.environ['RAFT_LAB_BESIDE'])   # the file is a copy: here are the modules beside the student's own
+# --- The file is a copy: here are the modules beside the student's own.
+import lab_helper_modules
+lab_helper_modules.add_folder(os.environ['RAFT_LAB_BESIDE'])

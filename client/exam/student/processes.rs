@@ -36,7 +36,13 @@ except BaseException:
     traceback.print_exc()
     os._exit(70)
 ";
-const LAB_NETWORK_PY: &str = include_str!("lab_network.py");
+/// The name and source code of each module that a node loads before the student's file.
+const STARTUP_MODULES: [(&str, &str); 3] = [
+    ("sitecustomize.py", SITECUSTOMIZE_PY),
+    ("lab_network.py", include_str!("lab_network.py")),
+    // Outside of its package, because importing `held` would start virtual time.
+    ("lab_helper_modules.py", include_str!("held/helper_modules.py")),
+];
 const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time that a node gets to terminate its child processes and exit, before it is killed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -71,8 +77,12 @@ impl Python {
     /// Asks `python3` for its version and the path of its executable. The `python3` in `PATH` may be a wrapper script.
     fn find() -> Option<Python> {
         let script = "import sys; print(sys.version.split()[0]); print(sys.executable)";
+        let mut command = Command::new("python3");
         // `-S` saves time by skipping the start-up hooks of installed packages, which can be slow.
-        let output = Command::new("python3").args(["-S", "-c", script]).stdin(Stdio::null()).output().ok()?;
+        command.args(["-S", "-c", script]).stdin(Stdio::null());
+        // Python imports modules even for this script, and the working directory may hold a student's `linecache.py`.
+        command.env("PYTHONSAFEPATH", "1").env_remove("PYTHONPATH");
+        let output = command.output().ok()?;
 
         let text = String::from_utf8(output.stdout).ok()?;
         let (version, program) = text.trim_end().split_once('\n')?;
@@ -109,7 +119,7 @@ impl Processes {
         event_sender: Sender<ProcessEvent>,
     ) -> Result<Processes, Failure> {
         let temp_dir = TempDir::new()?;
-        for (name, text) in [("sitecustomize.py", SITECUSTOMIZE_PY), ("lab_network.py", LAB_NETWORK_PY)] {
+        for (name, text) in STARTUP_MODULES {
             let write_error = |error| Failure::Failed(format!("{name}: {error}"));
             fs::write(temp_dir.path.join(name), text).map_err(write_error)?;
         }

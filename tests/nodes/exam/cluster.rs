@@ -50,7 +50,12 @@ impl StudentCluster {
     /// Runs `client cluster` on `code`, with the additional environment `variables`. Does not wait for the nodes to
     /// start.
     pub fn spawn(code: &str, variables: &[(&str, &Path)]) -> StudentCluster {
-        let (dir, port) = (TempDir::new(), free_port());
+        StudentCluster::spawn_in(TempDir::new(), code, variables)
+    }
+
+    /// Like [`Self::spawn`], but saves the code beside the other files in `dir`.
+    pub fn spawn_in(dir: TempDir, code: &str, variables: &[(&str, &Path)]) -> StudentCluster {
+        let port = free_port();
         let file = dir.path().join("node_JaneDoe.py");
         fs::write(&file, code).unwrap();
         let mut command = client_command();

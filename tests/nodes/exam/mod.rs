@@ -19,6 +19,7 @@
 //! 3. Run `FULL=1 cargo test --test nodes each_node_gets -- --ignored`. Without `FULL=1`, the sample may omit your
 //!    node.
 
+mod classmates;
 mod closed_server;
 mod cluster;
 mod exit_codes;

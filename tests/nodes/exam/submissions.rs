@@ -340,7 +340,7 @@ fn txt_file_is_graded_and_zip_file_is_reported() {
     // A `.py.txt` file can also be passed directly. The report's command to replay a failure must use that file name.
     write_files(dir.path(), &[("wrong.py.txt", "print('heartbeat')")]);
     let (report, _) = grade(&dir, "-", "wrong.py.txt");
-    assert!(report.starts_with("Exam 13 ") && report.contains(" play wrong.py.txt story."), "{report}");
+    assert!(report.starts_with("Exam 14 ") && report.contains(" play wrong.py.txt story."), "{report}");
 }
 
 /// The exam overwrites a CSV from an earlier run, even if that run had other checks. The columns `same-log` and

@@ -11,7 +11,7 @@ from importlib.util import decode_source, find_spec
 from types import ModuleType
 from typing import Any, List
 
-from held import output, processes, waits
+from held import helper_modules, output, processes, waits
 from held.control import control
 from held.turns import turns
 
@@ -103,7 +103,9 @@ def live(port: str, token: str, node: str, *rest: str) -> None:
         hook = threading.excepthook
         threading.excepthook = lambda given: (
             hook(given) if given[0] is SystemExit or output.buffers_output(sys.stderr) else report(*given[:3]))
-    sys.path[:0] = ALLOWED[:0] = [home, folder]
+    sys.path.insert(0, home)
+    helper_modules.add_folder(folder)
+    ALLOWED.extend([home, folder])
     sys.path_hooks.insert(0, beside(folder))
     sys.path_importer_cache.clear()
     setattr(builtins, '__turn__', turns.loop)

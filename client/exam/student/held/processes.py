@@ -6,7 +6,7 @@ import random
 import sys
 from typing import Any, Callable, List, Tuple
 
-from held import logs, memory, network, split
+from held import helper_modules, logs, memory, network, split
 from held import faults, output     # after `network`, because xmlrpc imports modules that copy socket.socket
 from held.control import control
 from held.turns import LOOK, Task, real, turns
@@ -103,6 +103,7 @@ def spawned() -> None:
     port, control.token, node = os.environ['HELD'].split()
     control.port, control.node = int(port), int(node)
     hold(f'spawned by {node}')
+    helper_modules.add_folder(os.environ['HELD_BESIDE'])
     begin()
 
 

@@ -26,8 +26,8 @@ macro_rules! embed_modules {
 
 /// The path and source code of each module of `held`.
 const VIRTUAL_TIME_MODULES: &[(&str, &str)] = embed_modules! {
-    "__init__.py" "closed_server.py" "control.py" "faults.py" "fork_server.py" "logs.py" "memory.py" "network.py"
-    "node.py" "output.py" "processes.py" "split.py" "turns.py" "waits.py"
+    "__init__.py" "closed_server.py" "control.py" "faults.py" "fork_server.py" "helper_modules.py" "logs.py"
+    "memory.py" "network.py" "node.py" "output.py" "processes.py" "split.py" "turns.py" "waits.py"
 };
 /// Python runs this script at startup. It enables virtual time in any new interpreter that a node spawns with
 /// `multiprocessing`.
