@@ -19,7 +19,8 @@ list of the entries that were not graded.
 
 Options:
   --only CHECKS   Run only these checks, like votes,majority
-  --save DIR      Save each failure as a standalone web page in DIR
+  --save DIR      Save each failure as a standalone web page in DIR, and remove
+                  the page of a check that no longer fails
   --csv FILE      Write the results as CSV. With -, the CSV goes to standard
                   output and the reports go to standard error
 

@@ -46,6 +46,7 @@ use std::thread;
 use raft_lab::text::{escape_free_text, nearest};
 
 use checks::{CHECKS, Check};
+use pages::PageDir;
 use submissions::Submissions;
 
 use crate::exam::csv;
@@ -74,11 +75,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let submissions = Submissions::find(&arguments.positional, &is_not_a_submission)?;
     let paths = submissions.absolute_paths()?;
     let python = Python::require("exam")?;
-    let pages_dir = arguments.value("--save").map(Path::new);
-    if let Some(dir) = pages_dir {
-        let create_error = |error| Failure::Usage(format!("--save: cannot create {}: {error}", dir.display()));
-        fs::create_dir_all(dir).map_err(create_error)?;
-    }
+    let pages_dir = arguments.value("--save").map(PageDir::create).transpose()?;
 
     exam_output.add_csv_row(&grade_table::header(&checks))?;
     exam_output.print(&banner(&python))?;
@@ -99,7 +96,7 @@ fn report_results(
     submissions: &Submissions,
     checks: &[&Check],
     mut result_collector: queue::ResultCollector,
-    pages_dir: Option<&Path>,
+    mut pages_dir: Option<PageDir>,
     exam_output: &mut ExamOutput,
 ) -> Result<Vec<u8>, Failure> {
     let mut summary_lines = String::new();
@@ -115,8 +112,8 @@ fn report_results(
 
         let file_report = report::format_report(&path, &outcomes) + &submissions.skip_notice(file);
         exam_output.print(&file_report)?;
-        if let Some(dir) = pages_dir {
-            let page_list = pages::save_pages(dir, &path, &outcomes);
+        if let Some(dir) = &mut pages_dir {
+            let page_list = dir.update(&path, &outcomes);
             exam_output.print(&page_list)?;
         }
         exam_output.add_csv_row(&grade_table::row(checks, &outcomes, &name))?;

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::{REFERENCE_NODE, exam_command, run_to_completion};
+use super::{REFERENCE_NODE, exam_command, run_to_completion, variant};
 use crate::common::client_harness::utf8;
 use crate::common::{TempDir, clean_command};
 
@@ -264,6 +264,51 @@ fn page_that_cannot_be_saved_does_not_end_exam() {
     fs::remove_file(dir.path().join("pages/Ben-b-starts.html")).unwrap();
     let (report, _) = grade(&dir, "-", ".");
     assert!(report.contains("\n3 files\n") && !report.contains("not graded"), "{report}");
+}
+
+/// Runs `checks` on the files with `--save`, and returns the sorted names in the directory of the pages.
+fn pages_after_exam(dir: &TempDir, checks: &str, files: &[&str]) -> Vec<String> {
+    let arguments = ["--only", checks, "--save", "alle Seiten"];
+    run_to_completion(exam_command().current_dir(dir.path()).args(arguments).args(files));
+
+    let entries = fs::read_dir(dir.path().join("alle Seiten")).unwrap();
+    let mut names: Vec<String> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn second_grading_removes_pages_of_failures_that_are_gone() {
+    let dir = TempDir::new();
+    let grade_as = |code, checks| {
+        write_files(dir.path(), &[("Юля K.py", code)]);
+        pages_after_exam(&dir, checks, &["Юля K.py"])
+    };
+    let votes_twice = variant("candidate_votes_twice").code;
+
+    assert_eq!(grade_as(&votes_twice, "votes"), ["Юля K-votes.html"]);
+    assert_eq!(grade_as(REFERENCE_NODE, "starts"), ["Юля K-votes.html"], "a check that has not run keeps its page");
+    assert_eq!(grade_as("raise SystemExit", "votes"), ["Юля K-starts.html"], "`votes` has no result");
+    assert_eq!(grade_as(&votes_twice, "votes"), ["Юля K-votes.html"], "`starts` always runs, and has passed");
+    assert_eq!(grade_as(REFERENCE_NODE, "votes"), [""; 0]);
+}
+
+/// `a/b.py` fails, and `a-b.py`, whose pages have the same names, passes.
+#[test]
+#[ignore = "needs python3"]
+fn passed_check_removes_neither_a_teachers_file_nor_a_classmates_page() {
+    let dir = TempDir::new();
+    write_files(
+        dir.path(),
+        &[
+            ("a/b.py", "raise SystemExit"),
+            ("a-b.py", REFERENCE_NODE),
+            ("c.py", REFERENCE_NODE),
+            ("alle Seiten/c-starts.html", "meine Notizen"),
+        ],
+    );
+    assert_eq!(pages_after_exam(&dir, "starts", &["a/b.py", "a-b.py", "c.py"]), ["a-b-starts.html", "c-starts.html"]);
 }
 
 /// The first files kill the process that has started them. The last one has a name in Latin-1, as from an old archive.
