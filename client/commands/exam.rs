@@ -35,8 +35,8 @@ Results:
   note   The node breaks a Raft rule that the assignment omits; not graded
   -      The check has no result; the report says why
 
-Exit codes: 0 all passed, 1 a check failed, 2 usage error or no python3,
-3 a check has no result.
+Exit codes: 0 all selected checks passed, 1 a check failed, 2 usage error or no
+python3, 3 a check has no result.
 
 Requires python3. On Windows, use WSL. The file runs with your permissions, so
 test untrusted files in a container, as described in client/docs/exam.md.

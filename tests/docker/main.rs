@@ -196,7 +196,7 @@ for path in glob.glob('/files/good.py') + glob.glob('/out/**/good.py', recursive
     assert!(build_output.status.success(), "{build_output:?}");
     let student_command = student_command.replace("node_JaneDoe.py", "--only votes good.py");
     let student_output = run_in_shell(&student_command, &dir.display().to_string());
-    assert!(String::from_utf8_lossy(&student_output.stdout).contains("good.py: all ok"), "{student_output:?}");
+    assert!(String::from_utf8_lossy(&student_output.stdout).contains("good.py: 1 passed;"), "{student_output:?}");
     let exam_output =
         run_in_shell(&linux_command.replace("--csv", "--only votes --csv"), &work_dir.display().to_string());
     assert_ne!(fs::read_to_string(dir.join("good.py")).unwrap(), "", "broken.py has emptied good.py: {linux_command}");

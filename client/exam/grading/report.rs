@@ -12,7 +12,7 @@ use std::path::Path;
 
 use raft_lab::text::escape_free_text;
 
-use super::checks::{CheckGroup, CheckOutcome, Grade};
+use super::checks::{CHECKS, CheckGroup, CheckOutcome, Grade};
 use super::problem::{Explanation, RULE_BECOME_LEADER, RULE_ONE_VOTER_SUFFICES};
 use super::result::{CheckError, CheckFailure};
 use crate::exam::student::rules::EvidenceLine;
@@ -183,6 +183,8 @@ pub fn summarise(outcomes: &[CheckOutcome]) -> Summary {
     let failed = count_graded_checks(outcomes, Grade::Fail);
     let inconclusive = count_graded_checks(outcomes, Grade::Inconclusive);
     let total = passed + failed + inconclusive;
+    let graded_count = CHECKS.iter().filter(|check| check.group != CheckGroup::Ungraded).count();
+    let left_out = graded_count - total;
 
     let (mut text, exit_code) = if failed > 0 && inconclusive > 0 {
         (format!("{passed} passed, {inconclusive} inconclusive, {failed} of {total} checks failed"), EXIT_FAILURE)
@@ -190,12 +192,15 @@ pub fn summarise(outcomes: &[CheckOutcome]) -> Summary {
         (format!("{passed} passed, {failed} of {total} checks failed"), EXIT_FAILURE)
     } else if inconclusive > 0 {
         (format!("{passed} passed, no FAIL; {}", format_inconclusive(outcomes)), EXIT_INCONCLUSIVE)
-    } else if total == 0 {
-        ("no graded check was selected".to_string(), EXIT_SUCCESS)
+    } else if left_out > 0 {
+        (format!("{passed} passed"), EXIT_SUCCESS)
     } else {
         ("all ok".to_string(), EXIT_SUCCESS)
     };
 
+    if left_out > 0 {
+        let _ = write!(text, "; --only left out {left_out} of the {graded_count} graded checks");
+    }
     for warning in outcomes.iter().filter_map(|outcome| outcome.warning.as_deref()) {
         let _ = write!(text, "; {warning}");
     }

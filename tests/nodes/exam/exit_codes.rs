@@ -138,9 +138,9 @@ fn exit_code_and_csv_reflect_verdicts() {
         write_file(&dir, name, code);
     }
     let read_csv = || fs::read_to_string(dir.path().join("grades.csv")).unwrap();
-    assert_exam_result(&dir, &["starts", "--csv", "grades.csv", "Jane Doe.py"], 0, "Jane Doe.py: all ok");
+    assert_exam_result(&dir, &["starts", "--csv", "grades.csv", "Jane Doe.py"], 0, "Jane Doe.py: 1 passed;");
     assert_eq!(read_csv(), "file,starts,ok,findings\r\nJane Doe.py,ok,1,\r\n");
-    assert_exam_result(&dir, &["starts", "--csv", "grades.csv", "--", "--good.py"], 0, "--good.py: all ok");
+    assert_exam_result(&dir, &["starts", "--csv", "grades.csv", "--", "--good.py"], 0, "--good.py: 1 passed;");
     assert_eq!(read_csv(), "file,starts,ok,findings\r\n./--good.py,ok,1,\r\n");
     assert_exam_result(
         &dir,
@@ -151,6 +151,20 @@ fn exit_code_and_csv_reflect_verdicts() {
     let findings =
         "starts: node_1 listens on port 8000; the assignment requires 1234; votes: skipped: the nodes do not start";
     assert_eq!(read_csv(), format!("file,starts,votes,ok,findings\r\nport.py,-,-,0,{findings}\r\n"));
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn each_summary_counts_the_checks_that_only_leaves_out() {
+    let dir = TempDir::new();
+    write_file(&dir, "Jörg B.py", REFERENCE_NODE);
+    write_file(&dir, "ends.py", "raise SystemExit");
+
+    let left_out = "; --only left out 12 of the 13 graded checks\n";
+    assert_exam_result(&dir, &["starts", "Jörg B.py"], 0, &format!("\nJörg B.py: 1 passed{left_out}"));
+    let overview = format!("  Jörg B.py: 1 passed{left_out}  ends.py: 0 passed, 1 of 1 checks failed{left_out}");
+    assert_exam_result(&dir, &["starts", "."], 1, &overview);
+    assert_exam_result(&dir, &["old-term", "Jörg B.py"], 0, "0 passed; --only left out 13 of the 13 graded checks\n");
 }
 
 #[test]

@@ -216,7 +216,7 @@ fn exam_warns_about_third_party_import() {
         run_to_completion(&mut command),
         "it imports colors: the assignment forbids modules that are not part of Python",
     );
-    assert!(utf8(&result.stderr).ends_with(&format!("node.py: all ok; {warning}\n")), "{result:?}");
+    assert!(utf8(&result.stderr).ends_with(&format!(" graded checks; {warning}\n")), "{result:?}");
     assert!(utf8(&result.stdout).ends_with(&format!("node.py,ok,1,starts: {warning}\r\n")), "{result:?}");
 }
 

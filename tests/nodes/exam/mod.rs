@@ -309,7 +309,7 @@ fn correct_node_passes_all_checks() {
         Variant { code: REFERENCE_NODE.replace("(6, 10), 2", "(0.15, 0.3), 0.05"), ..reference_node_named("paper") };
     let verdicts = run_exam([&reference_node_named("good"), &fast_node], &[], "");
     assert_eq!(verdicts.checks_with("ok").len(), 2 * verdicts.checks.len(), "{}", verdicts.report);
-    for text in ["print() needs flush=True", "the assignment says 6 to 10 s; heartbeats 0."] {
+    for text in ["paper.py: all ok\n", "print() needs flush=True", "the assignment says 6 to 10 s; heartbeats 0."] {
         assert!(verdicts.report.contains(text), "{}", verdicts.report);
     }
 }

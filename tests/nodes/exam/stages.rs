@@ -339,7 +339,8 @@ fn report_explains_each_cause_once_and_saves_every_failure() {
     let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments));
     let (report, csv) = (utf8(&output.stderr), utf8(&output.stdout));
     let lines_after = |prefix: &str| report.lines().filter_map(|line| line.strip_prefix(prefix)).collect::<Vec<_>>();
-    assert_eq!(lines_after("узел.py: "), ["1 passed, 2 inconclusive, 3 of 6 checks failed"], "{report}");
+    let summary = "1 passed, 2 inconclusive, 3 of 6 checks failed; --only left out 7 of the 13 graded checks";
+    assert_eq!(lines_after("узел.py: "), [summary], "{report}");
     assert_eq!(lines_after("  Checks with the same problem: "), ["dead-leader"], "{report}");
     let counts = ["  FAIL  ", "        first problem: ", "FAIL  ", "  See it: "].map(|start| lines_after(start).len());
     assert_eq!(counts, [3, 2, 2, 2], "{report}");

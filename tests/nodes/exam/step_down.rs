@@ -13,7 +13,7 @@ fn assert_only_note(node: &Variant, texts: &[&str]) {
     let verdicts = run_exam([node], &checks, "");
     let report = &verdicts.report;
     assert_eq!(checks.map(|check| verdicts.verdict(node.name, check)), ["ok", "note"], "{report}");
-    assert!(report.ends_with(": all ok\n"), "{report}");
+    assert!(report.contains(".py: 1 passed; --only "), "{report}");
 
     for text in texts {
         assert!(report.contains(text), "expected {text:?} in:\n{report}");

@@ -9,6 +9,7 @@ use crate::common::client_harness::utf8;
 use crate::common::{TempDir, clean_command};
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
+const ONLY_STARTS_PASSED: &str = "1 passed; --only left out 12 of the 13 graded checks";
 
 fn write_files(dir: &Path, files: &[(&str, &str)]) {
     for (name, contents) in files {
@@ -111,7 +112,7 @@ fn each_entry_without_row_is_listed_and_does_not_change_exit_code() {
     #[cfg(not(target_os = "linux"))]
     let report = report.replace("  report.txt: its name does not end with .py\n", "");
     let list = listed.map(|(name, reason)| format!("  {name}: {reason}\n")).concat();
-    assert!(report.ends_with(&format!("\nada_1.py: all ok\n\nnot graded:\n{list}")), "{report}");
+    assert!(report.ends_with(&format!("\nada_1.py: {ONLY_STARTS_PASSED}\n\nnot graded:\n{list}")), "{report}");
     assert_eq!(output.status.code(), Some(0), "{report}");
 }
 
@@ -156,7 +157,8 @@ fn each_student_in_outer_directory_is_named() {
             "Finn.py: it does not contain request_vote",
         ];
         assert_eq!(ungraded_entries(&report), expected.map(|entry| format!("{outer}/{entry}")), "{report}");
-        assert!(report.contains("Bär/src/node.py: all ok\nskipped (no request_vote): client.py\n"), "{report}");
+        let skip_notice = format!("Bär/src/node.py: {ONLY_STARTS_PASSED}\nskipped (no request_vote): client.py\n");
+        assert!(report.contains(&skip_notice), "{report}");
     }
 }
 
