@@ -36,6 +36,8 @@ pub fn expect_equal_logs(trial: &mut Trial, texts: [&str; 2]) -> Result<(), Chec
         return Ok(());
     }
 
+    trial.inconclusive_if_log_hidden("the lists with both strings differ")?;
+
     let mut evidence = Vec::new();
     for (node, stored) in ALL_NODES.into_iter().zip(&later) {
         let logs: Vec<String> =

@@ -176,9 +176,16 @@ fn fail_for_missing_entry(trial: &mut Trial, appends: &[RecordedCall], missing: 
     // If the nodes send the entry in another form, such as Base64, the calls do not show who has received it.
     trial.inconclusive_if_entry_encoded(since, text)?;
 
+    // If the calls show that only the other follower was sent the entry, the form of the log does not matter.
+    let is_undelivered = non_holder != leader && trial.deliveries_since(since, non_holder, text).is_empty();
+    let is_shown_by_calls = is_undelivered && trial.has_sent(text);
+    if !is_shown_by_calls {
+        trial.inconclusive_if_log_hidden(&format!("{non_holder} lacks \"{text}\""))?;
+    }
+
     let rule = if non_holder == leader {
         RULE_LEADER_STORES
-    } else if trial.deliveries_since(since, non_holder, text).is_empty() {
+    } else if is_undelivered {
         RULE_SEND_EACH_ENTRY
     } else if non_holder_has_second_entry {
         // The follower was sent the first entry, but has only the second, which has probably overwritten the first.

@@ -30,6 +30,8 @@ const VOTE_TIMEOUT_SECS: f64 = 10.0;
 const APPEND_RETRIES: usize = 3;
 /// The default entry that the checks append to the log.
 pub const TEST_ENTRY: &str = "SET 5";
+/// With these modules, a node can keep its log in a form that the search of `same_log.rs` cannot read.
+const LOG_HIDING_MODULES: [&str; 5] = ["sqlite3", "dbm", "shelve", "zlib", "base64"];
 
 /// One run of three freshly started nodes, together with the story that reproduces it.
 pub struct Trial<'a> {
@@ -395,5 +397,16 @@ impl Trial<'_> {
             Some(call) => call.inconclusive_as_custom_call(),
             None => Ok(()),
         }
+    }
+
+    /// Makes the check inconclusive if the search may have missed the log. Its `finding` may then be about something
+    /// else, such as a list of received messages.
+    pub fn inconclusive_if_log_hidden(&self, finding: &str) -> Result<(), CheckError> {
+        let imports = &self.world.history.imports;
+        let Some(module) = LOG_HIDING_MODULES.into_iter().find(|name| imports.contains(*name)) else { return Ok(()) };
+        self.inconclusive(
+            format!("the file imports {module}, so the exam may not see its log; in what it sees, {finding}"),
+            "The exam can read only a log of plain text. Can your node do without that import?",
+        )
     }
 }

@@ -186,6 +186,8 @@ pub struct History {
     pub wrong_port_warning: Option<String>,
     /// Set if the nodes exchange data in a way that is not recorded, such as through a shared file.
     pub unrecorded_traffic_warning: Option<String>,
+    /// The top-level modules that the student's file and its helper modules import. Recorded only in virtual time.
+    pub imports: BTreeSet<String>,
     /// The imported modules that are not in Python's standard library.
     pub external_imports: BTreeSet<String>,
 }

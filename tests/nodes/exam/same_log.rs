@@ -240,3 +240,47 @@ fn different_logs_of_split_entries_fail() {
         assert!(report.contains(text), "expected {text:?} in:\n{report}");
     }
 }
+
+/// Each node is correct. The search finds the strings only in its list of received messages, which either the other
+/// nodes lack, or which differs between the nodes.
+#[test]
+#[ignore = "needs python3"]
+fn log_that_the_search_cannot_read_gives_no_result() {
+    let compressed = ("import json, zlib; LOG = []", "LOG.append(zlib.compress(text.encode() * 9))");
+    let encoded = ("LOG = []", "from base64 import b64encode as код; LOG.append(код(text.encode()))");
+    let nodes = [("compressed", compressed, &[AT_LEADER][..]), ("encoded", encoded, &[AT_LEADER, AT_FOLLOWER])];
+    let nodes = nodes.map(|(name, (definition, store_statement), places)| {
+        with_split_entries(reference_node_named(name), definition, store_statement, places)
+    });
+
+    let verdicts = run_exam(&nodes, &["same-log"], "");
+    let report = &verdicts.report;
+    assert_eq!(verdicts.checks_with("-").len(), nodes.len(), "{report}");
+    for text in [
+        "0 passed, no FAIL; inconclusive: same-log (the file imports zlib, so the exam may not see its log",
+        "lacks \"SET 7193\"",
+        "imports base64, so the exam may not see its log; in what it sees, the lists with both strings differ",
+    ] {
+        assert!(report.contains(text), "expected {text:?} in:\n{report}");
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn import_that_may_hide_the_log_changes_only_a_failure_that_rests_on_the_search() {
+    let cases = [
+        ("package", variant("leader_keeps_nothing"), "import dbm.dumb", "-"),
+        ("mention", variant("leader_keeps_nothing"), "'import zlib' # import shelve", "FAIL"),
+        ("not_sent", variant("second_replaces_first"), "import shelve", "FAIL"),
+        ("readable", reference_node_named("good"), "import base64", "ok"),
+    ];
+    let nodes = cases.each_ref().map(|(name, node, first_line, _)| Variant {
+        code: format!("{first_line}\n{}", node.code),
+        ..reference_node_named(name)
+    });
+
+    let verdicts = run_exam(&nodes, &["same-log"], "");
+    for (name, _, _, expected) in cases {
+        assert_eq!(verdicts.verdict(name, "same-log"), expected, "{name}: {}", verdicts.report);
+    }
+}

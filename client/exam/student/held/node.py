@@ -29,13 +29,14 @@ def statements(tree: Any) -> List[Any]:
     return found
 
 
-def report_packages(nodes: List[Any]) -> None:
-    """Reports each imported module that is installed on this machine, and is not part of Python."""
+def report_imports(nodes: List[Any]) -> None:
+    """Reports each imported module, and whether it is installed on this machine without being part of Python."""
     names = [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]
     names += [node.module or '' for node in nodes if isinstance(node, ast.ImportFrom) and not node.level]
-    for name in sorted({name.split('.')[0] for name in names} - {'__main__', *sys.builtin_module_names}):
-        if not machinery.PathFinder.find_spec(name, ALLOWED) and (name in sys.modules or find_spec(name)):
-            control.say('imports', name)
+    for name in sorted({name.split('.')[0] for name in names} - {'__main__'}):
+        is_allowed = name in sys.builtin_module_names or machinery.PathFinder.find_spec(name, ALLOWED)
+        is_external = not is_allowed and (name in sys.modules or find_spec(name))
+        control.say('imports', name, 1 if is_external else 0)
 
 
 def pauses(text: bytes, path: str) -> Any:
@@ -47,7 +48,7 @@ def pauses(text: bytes, path: str) -> Any:
         why = f'Non-UTF-8 code starting with 0x{byte:02x}, but no encoding declared'
         raise SyntaxError(why, (path, line_of, None, None)) from None
     nodes = statements(tree)
-    report_packages(nodes)
+    report_imports(nodes)
     for loop in [node for node in nodes if isinstance(node, ast.While)]:
         call: Any = ast.parse('__turn__()').body[0]
         for part in ast.walk(call):

@@ -110,8 +110,8 @@ pub enum ProcessMessage {
     SearchResult(bool),
     /// The result of searching the process's memory for lists with two strings.
     ListSearchResult(StoredLists),
-    /// The student's file imported this module, which is not in Python's standard library.
-    Imported(String),
+    /// The student's code has an import of this module. An external one is installed, but is not part of Python.
+    Imported { module: String, is_external: bool },
     /// The process has started a child process with this ID.
     Forked(u32),
     /// A request to reap the child process with this ID, if it has exited. `None` means any child.
@@ -227,7 +227,9 @@ fn parse_message(words: &[&str], data: Vec<u8>) -> Option<ProcessMessage> {
                 has_numbers_elsewhere: has_numbers_elsewhere == "1",
             })
         }
-        ["imports", module] => ProcessMessage::Imported(module.to_string()),
+        ["imports", module, is_external] => {
+            ProcessMessage::Imported { module: module.to_string(), is_external: is_external == "1" }
+        }
         ["sent", endpoint, at, _length] => {
             ProcessMessage::Sent { endpoint: parse_endpoint(endpoint)?, at: at.parse().ok()?, data }
         }

@@ -91,8 +91,11 @@ impl World {
                         Some(UnknownHostLookup { at: self.now(), node: id, host: escape_free_text(&host) });
                 }
                 ProcessMessage::Accepted => self.node_or_default(id).has_accepted_connection = true,
-                ProcessMessage::Imported(module) => {
-                    self.history.external_imports.insert(escape_free_text(&module));
+                ProcessMessage::Imported { module, is_external } => {
+                    if is_external {
+                        self.history.external_imports.insert(escape_free_text(&module));
+                    }
+                    self.history.imports.insert(module);
                 }
                 ProcessMessage::UnrecordedTraffic(description) => {
                     self.history
