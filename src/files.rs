@@ -1,4 +1,4 @@
-//! File operations that retry transient errors.
+//! File operations that differ between systems.
 //!
 //! Windows cannot rename or remove a file while a virus scanner or an indexer has it open. The functions here retry
 //! for a short time, as Go's package `robustio` does. On other systems, they try only once.
@@ -6,6 +6,7 @@
 //! `.clippy.toml` disallows the functions of `std::fs` that these replace, so only this file may call them.
 #![allow(clippy::disallowed_methods)]
 
+use std::fs::Metadata;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
@@ -44,6 +45,27 @@ pub(crate) fn retry<E>(
             Err(error) if is_transient(&error) && start.elapsed() < timeout => thread::sleep(RETRY_DELAY),
             result => return result,
         }
+    }
+}
+
+/// The device and inode of a file, which are unique while it is open. Outside Unix, std offers no such id, and all
+/// files compare equal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Inode {
+    device: u64,
+    number: u64,
+}
+
+impl Inode {
+    #[cfg(unix)]
+    pub fn of(metadata: &Metadata) -> Inode {
+        use std::os::unix::fs::MetadataExt;
+        Inode { device: metadata.dev(), number: metadata.ino() }
+    }
+
+    #[cfg(not(unix))]
+    pub fn of(_: &Metadata) -> Inode {
+        Inode { device: 0, number: 0 }
     }
 }
 

@@ -10,11 +10,12 @@
 //! The check misses changes to snapshots and older log files, and edits that keep the log's length. On Windows, it also
 //! misses a log that was replaced by a file of the same length.
 
-use std::fs::{self, File, Metadata};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use super::error::{DiskError, IoContext};
+use crate::files::Inode;
 
 /// The file that a running node holds locked. It has no contents, and every startup creates it if it is missing.
 pub(super) const LOCK_FILE: &str = "lock";
@@ -81,37 +82,22 @@ impl CheckError {
     }
 }
 
-/// The device and inode of a file, which are unique while it is open. Outside Unix, std offers no such id, and all
-/// files compare equal.
+/// Remembers which file a path has led to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct FileId {
-    device: u64,
-    inode: u64,
-}
+pub(super) struct FileId(Inode);
 
 impl FileId {
     pub(super) fn of(file: &File, path: &Path) -> Result<FileId, DiskError> {
         let metadata = file.metadata().context("read the metadata", path)?;
-        Ok(FileId::from_metadata(&metadata))
+        Ok(FileId(Inode::of(&metadata)))
     }
 
     /// Checks that `path` still leads to this file, and returns its length.
     pub(super) fn check(self, path: &Path) -> Result<u64, CheckError> {
         let metadata = fs::metadata(path).map_err(|error| CheckError::io(path, &error))?;
-        if FileId::from_metadata(&metadata) != self {
+        if Inode::of(&metadata) != self.0 {
             return Err(CheckError::lost(path, FileChange::Replaced));
         }
         Ok(metadata.len())
-    }
-
-    #[cfg(unix)]
-    fn from_metadata(metadata: &Metadata) -> FileId {
-        use std::os::unix::fs::MetadataExt;
-        FileId { device: metadata.dev(), inode: metadata.ino() }
-    }
-
-    #[cfg(not(unix))]
-    fn from_metadata(_: &Metadata) -> FileId {
-        FileId { device: 0, inode: 0 }
     }
 }

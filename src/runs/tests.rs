@@ -160,6 +160,23 @@ fn node_keeps_its_first_part_and_the_two_newest() {
 }
 
 #[test]
+fn later_lines_go_to_the_file_that_has_replaced_a_part() {
+    let dir = TempDir::new();
+    let (_locks, run) = start_node(&dir, SETTINGS);
+    let mut writer = PartWriter::open(run.clone(), NodeId(1), 3).unwrap();
+    writer.write("früh\n".as_bytes()).unwrap();
+
+    // Outside Unix, only another length shows that the file is another one.
+    let saved_text = if cfg!(unix) { "früh\n" } else { "früh\r\n" };
+    let (part, saved_copy) = (run.dir.join("node_1.1.log"), run.dir.join("saved copy"));
+    fs::write(&saved_copy, saved_text).unwrap();
+    crate::files::rename(&saved_copy, &part).unwrap();
+
+    writer.write("spät\n".as_bytes()).unwrap();
+    assert_eq!(fs::read_to_string(&part).unwrap(), format!("{saved_text}spät\n"));
+}
+
+#[test]
 #[cfg(feature = "client")] // the manual
 fn manual_states_the_limits() {
     let page = crate::test_util::manual::read("client/docs/log.md");
