@@ -125,6 +125,20 @@ fn wait_for_turn(runs_dir: &Path) -> io::Result<File> {
     Ok(file)
 }
 
+/// NFS grants a shared lock only on a file that is open for reading, and an exclusive one only for writing.
 fn open_lock_file(path: &Path) -> io::Result<File> {
-    File::options().create(true).write(true).truncate(false).open(path)
+    File::options().create(true).read(true).write(true).truncate(false).open(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_util::TempDir;
+
+    #[test]
+    fn lock_file_is_open_for_reading_as_nfs_requires() {
+        let dir = TempDir::new();
+        let file = open_lock_file(&dir.0.join(IN_USE_FILE)).unwrap();
+        assert_eq!(io::read_to_string(file).unwrap(), "");
+    }
 }
