@@ -10,9 +10,9 @@ use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
-use raft_lab::runs::Run;
-use raft_lab::stdio;
+use raft_lab::text::number;
 use raft_lab::verify::logs::{LogReadError, LogReader, Logs, MAX_LINES};
+use raft_lab::{runs, stdio};
 
 use super::kept_runs::{self, CHECK_COMMAND};
 use crate::terminal::container;
@@ -36,7 +36,8 @@ pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII te
 pub enum Input<'a> {
     /// The name `-` means standard input.
     Files(&'a [String]),
-    KeptRun(Run),
+    /// The directory of a run.
+    KeptRun(PathBuf),
 }
 
 impl<'a> Input<'a> {
@@ -44,16 +45,16 @@ impl<'a> Input<'a> {
     pub fn from_arguments(command: &str, arguments: &'a Arguments) -> Result<Input<'a>, Failure> {
         if arguments.positional.is_empty() {
             let run = kept_runs::select(command, arguments)?;
-            return Ok(Input::KeptRun(run));
+            return Ok(Input::KeptRun(run.dir));
         }
 
         if arguments.has("--run") {
             return Err(Failure::Usage("--run cannot be used with a file".to_string()));
         }
         if let [name] = &arguments.positional[..]
-            && let Some(run) = Run::from_dir(Path::new(name))
+            && runs::is_run(Path::new(name))
         {
-            return Ok(Input::KeptRun(run));
+            return Ok(Input::KeptRun(PathBuf::from(name)));
         }
         Ok(Input::Files(&arguments.positional))
     }
@@ -62,7 +63,7 @@ impl<'a> Input<'a> {
     pub fn read(&self, reader: LogReader) -> Result<LogReader, Failure> {
         match self {
             Input::Files(names) => read_files(reader, names),
-            Input::KeptRun(run) => read_run(reader, run),
+            Input::KeptRun(dir) => read_run(reader, dir),
         }
     }
 
@@ -70,19 +71,28 @@ impl<'a> Input<'a> {
     pub fn no_lines_error(&self, logs: &Logs) -> String {
         match self {
             Input::Files(_) => no_lines_in_files_error(logs),
-            Input::KeptRun(run) => {
-                format!("run {} has no log lines; look for an error in the nodes' own output", run.number)
+            Input::KeptRun(dir) => {
+                format!("{} has no log lines; look for an error in the nodes' own output", run_name(dir))
             }
         }
     }
 }
 
-fn read_run(mut reader: LogReader, run: &Run) -> Result<LogReader, Failure> {
-    let names = run.file_names().map_err(|error| kept_runs::read_error(&run.dir, &error))?;
-    let lengths = current_lengths(names.iter().map(|name| run.dir.join(name)));
+/// Returns a name such as `run 7`, or the path if the user has renamed the directory.
+pub fn run_name(dir: &Path) -> String {
+    let dir_name = dir.file_name().unwrap_or_default().to_string_lossy();
+    match number(&dir_name) {
+        Some(run_number) => format!("run {run_number}"),
+        None => dir.display().to_string(),
+    }
+}
+
+fn read_run(mut reader: LogReader, dir: &Path) -> Result<LogReader, Failure> {
+    let names = runs::output_file_names(dir).map_err(|error| kept_runs::read_error(dir, &error))?;
+    let lengths = current_lengths(names.iter().map(|name| dir.join(name)));
 
     for (name, length) in names.iter().zip(lengths) {
-        let path = run.dir.join(name);
+        let path = dir.join(name);
         match File::open(&path) {
             Ok(file) => reader.read(name, BufReader::new(file.take(length))).map_err(to_failure)?,
             Err(error) if error.kind() == ErrorKind::NotFound => {}

@@ -23,5 +23,5 @@ mod tests;
 mod writer;
 
 pub use begin::{RunsDir, is_latest_start_lost};
-pub use run::{Run, list};
+pub use run::{Run, is_run, list, output_file_names};
 pub(crate) use writer::PartWriter;

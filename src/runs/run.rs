@@ -43,6 +43,28 @@ pub fn list(runs_dir: &Path) -> io::Result<Vec<Run>> {
     Ok(runs)
 }
 
+/// Returns true if `dir` is the directory of a run. The user may have given it any name.
+pub fn is_run(dir: &Path) -> bool {
+    dir.join(SETTINGS_FILE).is_file()
+}
+
+/// Returns the names of the files that make up the output of the run in `dir`, in the order in which to read them.
+///
+/// A file may not exist. A running node may delete a part at any time, but adds the notice first. So the notice comes
+/// last.
+pub fn output_file_names(dir: &Path) -> io::Result<Vec<String>> {
+    let mut names: Vec<String> = parts_in(dir)?.iter().map(Part::file_name).collect();
+    names.push(NOTICE_FILE.to_string());
+    Ok(names)
+}
+
+fn parts_in(dir: &Path) -> io::Result<Vec<Part>> {
+    let names = entry_names(dir)?;
+    let mut parts: Vec<Part> = names.iter().filter_map(|name| Part::from_file_name(name)).collect();
+    parts.sort();
+    Ok(parts)
+}
+
 pub(super) fn numbered_entries(dir: &Path) -> io::Result<Vec<u64>> {
     let names = entry_names(dir)?;
     Ok(names.iter().filter_map(|name| number(name)).collect())
@@ -69,12 +91,6 @@ impl Run {
         Run { number, dir: runs_dir.join(number.to_string()) }
     }
 
-    /// Returns the run whose directory this is, if it is one.
-    pub fn from_dir(dir: &Path) -> Option<Run> {
-        let number = number(dir.file_name()?.to_str()?)?;
-        dir.join(SETTINGS_FILE).is_file().then(|| Run { number, dir: dir.to_owned() })
-    }
-
     /// Returns the text of [`Settings::run_settings`](crate::settings::node::Settings::run_settings).
     pub fn settings(&self) -> io::Result<String> {
         fs::read_to_string(self.dir.join(SETTINGS_FILE))
@@ -82,16 +98,6 @@ impl Run {
 
     pub fn started_at(&self) -> io::Result<SystemTime> {
         fs::metadata(self.dir.join(SETTINGS_FILE))?.modified()
-    }
-
-    /// Returns the names of the files that make up the output, in the order in which to read them.
-    ///
-    /// A file may not exist. A running node may delete a part at any time, but adds the notice first. So the notice
-    /// comes last.
-    pub fn file_names(&self) -> io::Result<Vec<String>> {
-        let mut names: Vec<String> = self.parts()?.iter().map(Part::file_name).collect();
-        names.push(NOTICE_FILE.to_string());
-        Ok(names)
     }
 
     /// Returns the size of the output. A file that cannot be read counts as empty.
@@ -123,10 +129,7 @@ impl Run {
     }
 
     pub(super) fn parts(&self) -> io::Result<Vec<Part>> {
-        let names = entry_names(&self.dir)?;
-        let mut parts: Vec<Part> = names.iter().filter_map(|name| Part::from_file_name(name)).collect();
-        parts.sort();
-        Ok(parts)
+        parts_in(&self.dir)
     }
 
     pub(super) fn path_of(&self, part: &Part) -> PathBuf {

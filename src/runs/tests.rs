@@ -142,7 +142,8 @@ fn node_keeps_its_first_part_and_the_two_newest() {
     // With so many nodes, a part is full at 10 bytes.
     let restart = || PartWriter::open(run.clone(), NodeId(2), RUN_BYTES / 30).unwrap();
     let read_output = || {
-        let texts = run.file_names().unwrap().into_iter().flat_map(|name| fs::read_to_string(run.dir.join(name)));
+        let names = output_file_names(&run.dir).unwrap();
+        let texts = names.into_iter().flat_map(|name| fs::read_to_string(run.dir.join(name)));
         texts.collect::<String>().replace('\n', " ")
     };
 

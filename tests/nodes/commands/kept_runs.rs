@@ -115,6 +115,21 @@ fn stored_run_is_checked_shown_and_saved() {
 }
 
 #[test]
+fn copy_of_a_run_is_read_under_any_name() {
+    let dir = stored_run();
+    let copy = dir.path().join("Zoë's dead leader");
+    copy_dir(&dir.path().join("runs/1"), &copy);
+
+    assert_verdict(&dir, &["Zoë's dead leader"], "Zoë's dead leader: PASS");
+    assert_eq!(saved_output(&dir, &["Zoë's dead leader"]), saved_output(&dir, &[]));
+    let output = client_command(&["verify", "."]).current_dir(&copy).output().unwrap();
+    assert!(utf8(&output.stdout).contains("\n.: PASS"), "{output:?}");
+
+    fs::rename(copy.join(".notice"), copy.join("node_lines_lost.log")).unwrap();
+    assert_verdict(&dir, &["Zoë's dead leader"], &format!("Zoë's dead leader: {LACKS_LINES}"));
+}
+
+#[test]
 fn run_that_lacks_lines_does_not_pass_even_when_saved() {
     let dir = stored_run();
     fs::rename(dir.path().join("runs/1/.notice"), dir.path().join("runs/1/node_lines_lost.log")).unwrap();
