@@ -15,7 +15,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::limits;
-use super::run::{Run, SETTINGS_FILE, UNUSED_NOTICE_FILE, numbered_entries};
+use super::run::{OpenRun, Run, SETTINGS_FILE, UNUSED_NOTICE_FILE, numbered_entries};
 use crate::event::notice::LINES_LOST;
 use crate::files;
 use crate::text::number;
@@ -52,38 +52,40 @@ impl RunsDir {
     }
 
     /// Begins a new run.
-    pub fn begin_run(&self, settings: &str) -> io::Result<Run> {
+    pub fn begin_run(&self, settings: &str) -> io::Result<OpenRun> {
         let _turn = wait_for_turn(&self.path)?;
         self.replace_current_run(settings)
     }
 
     /// Returns the current run, or begins a new one.
     ///
-    /// Compose can replace the nodes while `lab` keeps running. So other settings also begin a new run.
-    pub(crate) fn join_run(&self, settings: &str) -> io::Result<Run> {
+    /// Compose can replace the nodes while `lab` keeps running. So other settings also begin a new run, unless
+    /// another node still writes to the current one.
+    pub(crate) fn join_run(&self, settings: &str) -> io::Result<OpenRun> {
         let _turn = wait_for_turn(&self.path)?;
 
         let current_text = match fs::read_to_string(self.path.join(CURRENT_FILE)) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 // An earlier node has failed to begin this run, so its lines are lost.
-                let run = self.replace_current_run(settings)?;
-                run.note_lost_lines()?;
-                return Ok(run);
+                let open_run = self.replace_current_run(settings)?;
+                open_run.run.note_lost_lines()?;
+                return Ok(open_run);
             }
             Err(error) => return Err(error),
         };
 
         if let Some(current_number) = number(&current_text) {
             let run = Run::new(&self.path, current_number);
-            if run.settings().is_ok_and(|run_settings| run_settings == settings) {
-                return Ok(run);
+            let has_same_settings = run.settings().is_ok_and(|run_settings| run_settings == settings);
+            if has_same_settings || run.is_in_use() {
+                return run.open();
             }
         }
         self.replace_current_run(settings)
     }
 
-    fn replace_current_run(&self, settings: &str) -> io::Result<Run> {
+    fn replace_current_run(&self, settings: &str) -> io::Result<OpenRun> {
         let result = self.create_run(settings);
         if result.is_err() {
             let _ = files::remove_file(&self.path.join(CURRENT_FILE));
@@ -91,7 +93,7 @@ impl RunsDir {
         result
     }
 
-    fn create_run(&self, settings: &str) -> io::Result<Run> {
+    fn create_run(&self, settings: &str) -> io::Result<OpenRun> {
         // Choose the number first, so that it is not that of a run that is deleted now.
         let last_number = numbered_entries(&self.path)?.into_iter().max().unwrap_or(0);
         let run = Run::new(&self.path, last_number + 1);
@@ -102,7 +104,7 @@ impl RunsDir {
             let _ = run.delete_output();
             return Err(error);
         }
-        Ok(run)
+        run.open()
     }
 
     fn write_first_files(&self, run: &Run, settings: &str) -> io::Result<()> {

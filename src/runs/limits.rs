@@ -7,7 +7,7 @@ use super::run::list;
 
 /// The size of one run, which its nodes share equally. It is less than the 2 million lines that `client verify` reads.
 pub(super) const RUN_BYTES: u64 = 120_000_000;
-/// The size of all earlier runs together, when a new run begins.
+/// The size of all earlier runs together, when a new run begins. A run that is in use is not among them.
 pub(super) const EARLIER_RUNS_BYTES: u64 = 500_000_000;
 /// Larger runs are deleted first, so that benchmarks displace each other, and not the run for a report. In a day of lab
 /// work, a node prints about 4 MB.
@@ -19,6 +19,10 @@ pub(super) fn delete_excess_output(runs_dir: &Path) -> io::Result<()> {
     let mut large_runs = Vec::new();
     let mut small_runs = Vec::new();
     for run in list(runs_dir)? {
+        if run.is_in_use() {
+            continue;
+        }
+
         let bytes = run.bytes();
         total_bytes += bytes;
         if bytes > SMALL_RUN_BYTES {

@@ -12,6 +12,8 @@
 //!     node_1/, …               with `client cluster`, the nodes' data. This module never touches it
 //! ```
 //!
+//! Whoever writes to a run holds a shared lock on its `settings`. The run is then *in use*.
+//!
 //! When lines are lost, `.notice` is renamed to `node_lines_lost.log`, and so becomes a part of the output, also for
 //! a shell's `node_*.log`. Unlike a write, a rename works on a full disk.
 
@@ -23,5 +25,5 @@ mod tests;
 mod writer;
 
 pub use begin::{RunsDir, is_latest_start_lost};
-pub use run::{Run, is_run, list, output_file_names};
+pub use run::{OpenRun, Run, is_run, list, output_file_names};
 pub(crate) use writer::PartWriter;

@@ -1,6 +1,6 @@
 //! The directory of one run, and its files.
 
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -18,6 +18,13 @@ pub(super) const NOTICE_FILE: &str = "node_lines_lost.log";
 pub struct Run {
     pub number: u64,
     pub dir: PathBuf,
+}
+
+/// A run that is in use. It stays so until this value is dropped, or the process exits.
+#[derive(Debug)]
+pub struct OpenRun {
+    pub run: Run,
+    _shared_lock: File,
 }
 
 /// A file with lines of one node. Parts sort by node, and then from oldest to newest.
@@ -89,6 +96,20 @@ pub(super) fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
 impl Run {
     pub(crate) fn new(runs_dir: &Path, number: u64) -> Run {
         Run { number, dir: runs_dir.join(number.to_string()) }
+    }
+
+    /// Takes a shared lock on the file `settings`.
+    pub(crate) fn open(self) -> io::Result<OpenRun> {
+        let settings_file = File::open(self.dir.join(SETTINGS_FILE))?;
+        settings_file.lock_shared()?;
+        Ok(OpenRun { run: self, _shared_lock: settings_file })
+    }
+
+    /// Returns true if any process has this run [open](Run::open).
+    pub(super) fn is_in_use(&self) -> bool {
+        // NFS grants an exclusive lock only on a file that is open for writing.
+        let Ok(settings_file) = File::options().write(true).open(self.dir.join(SETTINGS_FILE)) else { return false };
+        matches!(settings_file.try_lock(), Err(TryLockError::WouldBlock))
     }
 
     /// Returns the text of [`Settings::run_settings`](crate::settings::node::Settings::run_settings).

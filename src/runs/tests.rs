@@ -11,16 +11,17 @@ use crate::types::NodeId;
 const SETTINGS: &str = "3 nodes, pre-vote on\n";
 const MB: u64 = 1_000_000;
 
-/// Does what a starting node does. The node runs until the returned directory is dropped.
-fn start_node(dir: &TempDir, settings: &str) -> (RunsDir, Run) {
+/// Does what a starting node does. The node runs until the returned locks are dropped.
+fn start_node(dir: &TempDir, settings: &str) -> ((RunsDir, OpenRun), Run) {
     let runs_dir = RunsDir::open(&dir.0).unwrap();
-    let run = runs_dir.join_run(settings).unwrap();
-    (runs_dir, run)
+    let open_run = runs_dir.join_run(settings).unwrap();
+    let run = open_run.run.clone();
+    ((runs_dir, open_run), run)
 }
 
 /// Adds a run whose output has this size, as a sparse file.
 fn add_run(dir: &TempDir, bytes: u64) -> Run {
-    let run = RunsDir::open(&dir.0).unwrap().begin_run(SETTINGS).unwrap();
+    let run = RunsDir::open(&dir.0).unwrap().begin_run(SETTINGS).unwrap().run;
     File::create(run.dir.join("node_1.1.log")).unwrap().set_len(bytes).unwrap();
     run
 }
@@ -69,6 +70,13 @@ fn each_change_of_the_settings_begins_a_run() {
 }
 
 #[test]
+fn other_settings_begin_no_run_while_a_node_writes_to_the_current_one() {
+    let dir = TempDir::new();
+    let _running_node = start_node(&dir, SETTINGS);
+    assert_eq!(start_node(&dir, "3 nodes, pre-vote off\n").1.number, 1);
+}
+
+#[test]
 fn failed_start_is_not_taken_for_the_run_before_it() {
     let dir = TempDir::new();
     add_run(&dir, 1);
@@ -113,6 +121,20 @@ fn oldest_small_run_is_deleted_only_above_the_limit() {
     assert_eq!(run_numbers(&dir), Vec::from_iter(1..=count + 1));
     add_run(&dir, 1);
     assert_eq!(run_numbers(&dir), Vec::from_iter(2..=count + 2));
+}
+
+#[test]
+fn run_in_use_is_neither_deleted_nor_counted() {
+    let dir = TempDir::new();
+    add_run(&dir, 1);
+    let in_use = add_run(&dir, EARLIER_RUNS_BYTES + 1).open().unwrap();
+
+    add_run(&dir, 0);
+    assert_eq!(run_numbers(&dir), [1, 2, 3]);
+
+    drop(in_use);
+    add_run(&dir, 0);
+    assert_eq!(run_numbers(&dir), [1, 3, 4]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 
 use raft_lab::program::{read_cluster_size, would_start_empty};
-use raft_lab::runs::Run;
+use raft_lab::runs::OpenRun;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::settings::node::parse_on_off;
 use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId, majority};
@@ -32,8 +32,9 @@ pub struct ClusterConfig {
     /// Has one subdirectory per node. Without `--data-dir`, the path is empty until the caller replaces it with the
     /// directory of the run.
     pub data_dir: PathBuf,
-    /// The run in which the nodes keep their log output. `None` until it has begun, or if it could not begin.
-    pub run: Option<Run>,
+    /// The run in which the nodes keep their log output. It stays in use while they are stopped. `None` until it has
+    /// begun, or if it could not begin.
+    pub run: Option<OpenRun>,
     /// The settings with which to begin that run.
     pub run_settings: String,
     /// The command-line flags that all nodes have in common.
@@ -70,7 +71,7 @@ impl ClusterConfig {
     /// Returns the command-line arguments of the process for `node`.
     pub fn node_arguments(&self, node: NodeId) -> Vec<String> {
         let mut arguments = local_node::node_arguments(&self.cluster, node, &self.data_dir, &self.node_flags);
-        if let Some(run) = &self.run {
+        if let Some(OpenRun { run, .. }) = &self.run {
             // Name the run, because another cluster may begin a newer one in the same directory.
             arguments.extend([format!("--runs-dir={LOCAL_RUNS_DIR}"), format!("--join-run={}", run.number)]);
         }

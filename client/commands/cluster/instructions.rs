@@ -4,6 +4,7 @@
 
 use std::env;
 
+use raft_lab::runs::OpenRun;
 use raft_lab::settings::cluster::Cluster;
 
 use super::config::ClusterConfig;
@@ -15,7 +16,7 @@ use crate::terminal::shell;
 pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>) -> String {
     let data_dir = config.data_dir.display();
     let mut lines = vec![format!("data in {data_dir}")];
-    if let Some(run) = &config.run {
+    if let Some(OpenRun { run, .. }) = &config.run {
         if run.dir == config.data_dir {
             lines.push(format!("to continue with this data later, add --data-dir {data_dir} to this command"));
         }

@@ -4,21 +4,21 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use raft_lab::runs::{Run, RunsDir};
+use raft_lab::runs::{OpenRun, RunsDir};
 
 use crate::log_output::kept_runs::LOCAL_RUNS_DIR;
 use crate::os::temp_dir::create_private_dir;
 use crate::terminal::container;
 
 /// Returns the new run, or a message that says why there is none.
-pub fn begin(run_settings: &str) -> Result<Run, String> {
+pub fn begin(run_settings: &str) -> Result<OpenRun, String> {
     try_begin(Path::new(LOCAL_RUNS_DIR), run_settings).map_err(|error| {
         let explanation = container::explain_file_error(&error);
         format!("cannot create a directory under {LOCAL_RUNS_DIR}/: {explanation}")
     })
 }
 
-fn try_begin(runs_dir: &Path, run_settings: &str) -> io::Result<Run> {
+fn try_begin(runs_dir: &Path, run_settings: &str) -> io::Result<OpenRun> {
     // The current directory may be a shared one, such as /tmp, or belong to any repository.
     match create_private_dir(runs_dir) {
         Ok(()) => fs::write(runs_dir.join(".gitignore"), "*\n")?,

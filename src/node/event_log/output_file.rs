@@ -110,15 +110,15 @@ impl FileThread {
     }
 
     fn join_run_and_write(&self, runs_dir: &RunsDir) -> io::Result<()> {
-        let run = match self.settings.run_number {
-            Some(number) => Run::new(&self.runs_dir, number),
+        let open_run = match self.settings.run_number {
+            Some(number) => Run::new(&self.runs_dir, number).open()?,
             None => runs_dir.join_run(&self.settings.run_settings())?,
         };
 
-        let result = self.write_blocks(&run);
+        let result = self.write_blocks(&open_run.run);
         if result.is_err() {
             // The warning reports the first error.
-            let _ = run.note_lost_lines();
+            let _ = open_run.run.note_lost_lines();
         }
         result
     }

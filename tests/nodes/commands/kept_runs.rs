@@ -372,6 +372,20 @@ fn two_local_clusters_in_one_directory_keep_separate_runs() {
 }
 
 #[test]
+fn size_limit_spares_a_local_cluster_whose_nodes_are_stopped() {
+    let dir = TempDir::new();
+    let mut older = LocalCluster::start(&dir, &[]);
+    older.type_line("stop 1");
+    let lines = BufReader::new(older.child.stdout.as_mut().unwrap()).lines();
+    assert!(lines.map(Result::unwrap).any(|line| line.contains("node_1 is stopped")));
+
+    let part = dir.path().join("runs/1/node_1.1.log");
+    fs::File::options().write(true).open(&part).unwrap().set_len(600_000_000).unwrap();
+    LocalCluster::start(&dir, &[]).quit();
+    assert!(part.exists());
+}
+
+#[test]
 fn local_cluster_needs_the_directory_runs_only_for_its_data() {
     let dir = TempDir::new();
     fs::write(dir.path().join("runs"), "a file").unwrap();
