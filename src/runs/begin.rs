@@ -15,7 +15,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::limits;
-use super::run::{OpenRun, Run, SETTINGS_FILE, UNUSED_NOTICE_FILE, numbered_entries};
+use super::run::{OpenRun, Run, SETTINGS_FILE, UNUSED_NOTICE_FILE, list, numbered_entries};
 use crate::event::notice::LINES_LOST;
 use crate::files;
 use crate::text::number;
@@ -118,6 +118,13 @@ impl RunsDir {
 pub fn is_latest_start_lost(runs_dir: &Path) -> bool {
     // A copy of the runs may have neither of these hidden files.
     runs_dir.join(IN_USE_FILE).exists() && !runs_dir.join(CURRENT_FILE).exists()
+}
+
+/// Returns true if a reader would take the newest run for the output of the latest start. A cluster that could not
+/// begin its own run must then not start. That happens if the directory is read-only, so that `.current` remains.
+pub fn has_run_that_seems_latest(runs_dir: &Path) -> bool {
+    let has_run = list(runs_dir).is_ok_and(|runs| !runs.is_empty());
+    has_run && !is_latest_start_lost(runs_dir)
 }
 
 /// The turn ends when the returned file is dropped.

@@ -24,6 +24,6 @@ mod run;
 mod tests;
 mod writer;
 
-pub use begin::{RunsDir, is_latest_start_lost};
+pub use begin::{RunsDir, has_run_that_seems_latest, is_latest_start_lost};
 pub use run::{OpenRun, Run, is_run, list, output_file_names};
 pub(crate) use writer::PartWriter;

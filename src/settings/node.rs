@@ -367,4 +367,4 @@ impl Settings {
 
 #[cfg(test)]
 #[path = "tests.rs"]
-mod tests;
+pub(crate) mod tests;

@@ -7,7 +7,7 @@ fn parse(args: &[&str], environment: &[(&str, &str)]) -> Result<CliAction, Strin
     read(&args, |name| environment.iter().find(|(key, _)| *key == name).map(|(_, value)| value.to_string()))
 }
 
-fn parse_settings(args: &[&str], environment: &[(&str, &str)]) -> Settings {
+pub(crate) fn parse_settings(args: &[&str], environment: &[(&str, &str)]) -> Settings {
     match parse(args, environment) {
         Ok(CliAction::Run(settings)) => *settings,
         other => panic!("{other:?}"),

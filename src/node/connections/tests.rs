@@ -19,6 +19,7 @@ use crate::node::queue::Queue;
 use crate::node::shared::Shared;
 use crate::raft::ready::Input;
 use crate::settings::cluster::Cluster;
+use crate::settings::node::tests::parse_settings;
 use crate::types::NodeId;
 use crate::wire::peer::{decode, decode_hello};
 use crate::wire::slots::Slots;
@@ -52,7 +53,7 @@ fn node_with_peer() -> Arc<Shared> {
         inbox: Arc::new(Queue::new(100, 1_000_000, Incoming::memory_size)),
         links: BTreeMap::from([(NodeId(2), Arc::new(link))]),
         client_slots: Slots::new(1),
-        event_log: EventLog::start(false, false, None, clock).unwrap(),
+        event_log: EventLog::start(&parse_settings(&["1"], &[]), false, clock).unwrap(),
         current_sync: Default::default(),
         timers_running: Default::default(),
         pause_gate: Default::default(),

@@ -1,24 +1,26 @@
-//! The buffer of log output. Its readers are standard output and the *watchers* (clients that stream the output).
+//! The buffer of log output. Its readers are standard output, the file of the run, and the *watchers* (clients that
+//! stream the output).
 //!
 //! The buffer retains all unread lines. It also retains the most recent lines as *history*, which a new watcher may
 //! request.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::node::limits::{HISTORY_BYTES, MAX_WATCHER_LAG, MAX_WATCHERS, STARTUP_HISTORY_BYTES};
+use crate::node::limits::{HISTORY_BYTES, MAX_OUTPUT_FILE_LAG, MAX_WATCHER_LAG, MAX_WATCHERS, STARTUP_HISTORY_BYTES};
 
 /// Identifies a reader. Later watchers have higher numbers.
 pub type ReaderId = u64;
 pub const STDOUT: ReaderId = 0;
+pub const FILE: ReaderId = 1;
+const FIRST_WATCHER: ReaderId = 2;
 
 /// Room for the history, and for as many bytes of new lines.
 const USUAL_CAPACITY: usize = 2 * HISTORY_BYTES;
 
 /// Where a reader stands after a read.
-#[derive(PartialEq)]
-pub enum ReaderProgress {
-    CaughtUp,
-    Behind,
+pub struct ReaderProgress {
+    pub position: u64,
+    pub has_caught_up: bool,
 }
 
 pub struct LineBuffer {
@@ -29,7 +31,7 @@ pub struct LineBuffer {
     start: u64,
     /// The position of the next byte for each reader.
     positions: BTreeMap<ReaderId, u64>,
-    last_reader_id: ReaderId,
+    next_watcher_id: ReaderId,
     /// The maximum size of the history. It is larger at first, so that watchers can connect to a node that has just
     /// started without missing its first lines.
     history_bytes: usize,
@@ -41,7 +43,7 @@ impl LineBuffer {
             text: VecDeque::with_capacity(USUAL_CAPACITY),
             start: 0,
             positions: BTreeMap::from([(STDOUT, 0)]),
-            last_reader_id: STDOUT,
+            next_watcher_id: FIRST_WATCHER,
             history_bytes: STARTUP_HISTORY_BYTES,
         }
     }
@@ -64,15 +66,15 @@ impl LineBuffer {
     /// Adds a watcher at the start of the history or at the end of the buffer. Returns its ID and the number of lines
     /// it can already read. Evicts the oldest watcher if there are [`MAX_WATCHERS`].
     pub fn add_watcher(&mut self, with_history: bool) -> (ReaderId, u64) {
-        // The IDs are sorted: first `STDOUT`, which is skipped, and then the watchers from oldest to newest.
-        let mut watchers = self.positions.keys().skip(1);
-        let is_full = watchers.len() >= MAX_WATCHERS;
-        if is_full && let Some(&oldest) = watchers.next() {
+        // The watchers are sorted from oldest to newest.
+        let mut watchers = self.positions.range(FIRST_WATCHER..);
+        let is_full = watchers.clone().count() >= MAX_WATCHERS;
+        if is_full && let Some((&oldest, _)) = watchers.next() {
             self.remove(oldest);
         }
 
-        self.last_reader_id += 1;
-        let id = self.last_reader_id;
+        let id = self.next_watcher_id;
+        self.next_watcher_id += 1;
         let offset = if with_history { self.history_offset() } else { self.text.len() };
         self.positions.insert(id, self.position_at(offset));
 
@@ -80,8 +82,13 @@ impl LineBuffer {
         (id, readable_lines as u64)
     }
 
-    pub fn remove(&mut self, watcher: ReaderId) {
-        self.positions.remove(&watcher);
+    /// Adds the reader if necessary.
+    pub fn place_at_end(&mut self, reader: ReaderId) {
+        self.positions.insert(reader, self.position_at(self.text.len()));
+    }
+
+    pub fn remove(&mut self, reader: ReaderId) {
+        self.positions.remove(&reader);
     }
 
     /// Copies up to about `max_bytes` of the reader's next lines to `out`. Returns `None` if the reader has been
@@ -92,8 +99,8 @@ impl LineBuffer {
         let to = self.next_line_start(from + max_bytes);
         self.copy_range(from, to, out);
 
-        self.positions.insert(reader, self.position_at(to));
-        let progress = if to == self.text.len() { ReaderProgress::CaughtUp } else { ReaderProgress::Behind };
+        let progress = ReaderProgress { position: self.position_at(to), has_caught_up: to == self.text.len() };
+        self.positions.insert(reader, progress.position);
         self.trim();
         Some(progress)
     }
@@ -111,12 +118,16 @@ impl LineBuffer {
         out.extend(&back[range_in_back]);
     }
 
-    /// Removes the watchers that are too far behind, and the lines that no reader needs.
+    /// Removes the readers that are too far behind, and the lines that no reader needs.
     fn trim(&mut self) {
         let end = self.position_at(self.text.len());
         self.positions.retain(|reader, position| {
             let lag = end - *position;
-            *reader == STDOUT || lag <= MAX_WATCHER_LAG as u64
+            match *reader {
+                STDOUT => true,
+                FILE => lag <= MAX_OUTPUT_FILE_LAG as u64,
+                _ => lag <= MAX_WATCHER_LAG as u64,
+            }
         });
 
         let mut first_needed = self.history_offset();
@@ -164,7 +175,7 @@ mod tests {
 
     fn read_all(buffer: &mut LineBuffer, reader: ReaderId) -> Option<String> {
         let mut text = Vec::new();
-        while buffer.read(reader, 100_000, &mut text)? == ReaderProgress::Behind {}
+        while !buffer.read(reader, 100_000, &mut text)?.has_caught_up {}
         String::from_utf8(text).ok()
     }
 
@@ -208,7 +219,8 @@ mod tests {
         assert_eq!(read_all(&mut buffer, slow), None);
         assert_eq!(read_all(&mut buffer, STDOUT).map(|text| text.len()), Some(count * 1024));
         assert!(buffer.text.capacity() <= 2 * HISTORY_BYTES);
+        buffer.place_at_end(FILE);
         (0..MAX_WATCHERS).for_each(|_| _ = buffer.add_watcher(false));
-        assert_eq!([fast, STDOUT].map(|reader| read_all(&mut buffer, reader)), [None, Some(String::new())]);
+        assert_eq!([fast, STDOUT, FILE].map(|reader| read_all(&mut buffer, reader).is_some()), [false, true, true]);
     }
 }

@@ -278,19 +278,75 @@ fn full_disk_stops_no_node_and_makes_the_run_incomplete() {
 /// A named pipe without a reader blocks its writer.
 #[test]
 #[cfg(target_os = "linux")] // mkfifo
-fn hanging_disk_stops_no_node_and_dropped_lines_are_noted_when_it_recovers() {
+fn hanging_disk_stops_neither_the_node_nor_its_standard_output() {
     let dir = TempDir::new();
     let create_pipe = |part: &Path| assert!(std::process::Command::new("mkfifo").arg(part).status().unwrap().success());
     let cluster = restart_with_part(&dir, create_pipe);
 
-    // Each round prints at least one block of lines, so the queue for the file overflows.
-    for round in 1..=300 {
+    for round in 1..=3 {
         cluster.append("größer");
         cluster.wait_for_log_lines(1, "größer", 2 * round);
     }
+}
 
-    let _reader = fs::File::open(dir.path().join("runs/1/node_1.2.log")).unwrap();
-    cluster.wait_until("the notice", || dir.path().join("runs/1/node_lines_lost.log").exists().then_some(()));
+#[test]
+fn run_gets_all_lines_while_nobody_reads_standard_output() {
+    let dir = TempDir::new();
+    let mut cluster = TestCluster::new_stopped(1, &[("RUNS_DIR", dir.path().join("runs").to_str().unwrap())]);
+    let (_unread_output, stdout) = io::pipe().unwrap();
+    let mut command = cluster.node_command(1);
+    command.stdout(stdout);
+    cluster.start_node_with(1, command);
+
+    // The lines for these strings are more than a pipe holds, even with large memory pages.
+    let strings = dir.path().join("strings.txt");
+    fs::write(&strings, "größer\n".repeat(7000)).unwrap();
+    let mut append = client_command(&["append", "-"]);
+    let output = append.env("CLUSTER", cluster.peer_list()).stdin(fs::File::open(strings).unwrap()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    cluster.append("the last string");
+    let read_part = || fs::read_to_string(dir.path().join("runs/1/node_1.1.log")).unwrap();
+    cluster.wait_until("the run has the last string", || read_part().contains("the last string").then_some(()));
+}
+
+#[test]
+#[cfg(unix)] // file modes
+fn cluster_does_not_start_if_verify_would_pass_the_run_before() {
+    use std::os::unix::fs::PermissionsExt;
+
+    use crate::common::{as_user, chown_all, clean_command, copy_program, unprivileged_user};
+
+    let dir = stored_run();
+    let user = unprivileged_user();
+    // Copy the binary, because the unprivileged user may have no access to the build directory.
+    copy_program("client", &dir.path().join("client"));
+    chown_all(dir.path(), user);
+    let set_mode = |name, mode| fs::set_permissions(dir.path().join(name), fs::Permissions::from_mode(mode)).unwrap();
+
+    let port = free_port().to_string();
+    let assert_fails_to_start = |arguments: &[&str], error: &str| {
+        let mut command = as_user(user, clean_command(dir.path().join("client")));
+        command.args(arguments).args(["--data-dir", "Zoë's data"]).env("PEERS", format!("1=127.0.0.1:{port}"));
+        command.current_dir(dir.path()).stdout(Stdio::null()).stderr(Stdio::piped());
+
+        let mut child = KillOnDrop(command.spawn().unwrap());
+        let status = wait_until("the program exits", || child.try_wait().unwrap(), Option::is_some).unwrap();
+        let stderr = io::read_to_string(child.stderr.take().unwrap()).unwrap();
+        assert!(status.code() == Some(1) && stderr.contains(error), "{status}: {stderr}");
+    };
+    let node_error = "node: cannot keep the log output in runs: Permission denied";
+
+    set_mode("runs", 0o555);
+    assert_fails_to_start(&["cluster", "1", "--base-port", &port], "under runs/: Permission denied");
+    assert_fails_to_start(&["node", "1", "--runs-dir=runs"], node_error);
+    set_mode("runs", 0o755);
+
+    // This node can join the run, but can add neither its lines nor the notice.
+    set_mode("runs/1/node_1.1.log", 0o444);
+    set_mode("runs/1", 0o555);
+    assert_fails_to_start(&["node", "1", "--runs-dir=runs", "--join-run=1"], node_error);
+    set_mode("runs/1", 0o755);
 }
 
 /// A `client cluster` with one node, whose standard output the test reads.
