@@ -31,7 +31,7 @@ const APPEND_RETRIES: usize = 3;
 /// The default entry that the checks append to the log.
 pub const TEST_ENTRY: &str = "SET 5";
 /// With these modules, a node can keep its log in a form that the search of `same_log.rs` cannot read.
-const LOG_HIDING_MODULES: [&str; 5] = ["sqlite3", "dbm", "shelve", "zlib", "base64"];
+const LOG_HIDING_MODULES: [&str; 8] = ["sqlite3", "dbm", "shelve", "zlib", "gzip", "bz2", "lzma", "base64"];
 
 /// One run of three freshly started nodes, together with the story that reproduces it.
 pub struct Trial<'a> {

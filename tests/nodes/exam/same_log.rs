@@ -270,6 +270,7 @@ fn log_that_the_search_cannot_read_gives_no_result() {
 fn import_that_may_hide_the_log_changes_only_a_failure_that_rests_on_the_search() {
     let cases = [
         ("package", variant("leader_keeps_nothing"), "import dbm.dumb", "-"),
+        ("compression", variant("leader_keeps_nothing"), "import os, gzip", "-"),
         ("mention", variant("leader_keeps_nothing"), "'import zlib' # import shelve", "FAIL"),
         ("not_sent", variant("second_replaces_first"), "import shelve", "FAIL"),
         ("readable", reference_node_named("good"), "import base64", "ok"),
