@@ -13,6 +13,9 @@ use crate::types::{EntryId, NodeId};
 
 /// A line of its own in kept or saved log output. Marks cannot reveal that a process's last lines are missing.
 pub(crate) const LINES_LOST: &str = "raft-lab: this run lacks lines";
+/// The text of a leader's CLIENT line for an extra heartbeat. Its followers log an ordinary HEARTBEAT line.
+pub(crate) const EXTRA_HEARTBEAT: &str =
+    "read: sending an extra heartbeat to confirm that this node is still the leader";
 
 /// The beginning of a free text in a log line. An explanation or a repeat count may follow it. Each variant's comment
 /// starts with the type of that line.

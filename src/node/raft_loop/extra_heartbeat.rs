@@ -6,6 +6,7 @@
 //! reset the timer too, but are not printed.
 
 use crate::event::EventKind;
+use crate::event::notice::EXTRA_HEARTBEAT;
 use crate::raft::Raft;
 use crate::raft::ready::Input;
 use crate::types::Role;
@@ -24,8 +25,7 @@ pub fn log_line(raft: &Raft, input: &Input) -> Option<EventKind> {
                 return None;
             }
 
-            let text = "read: sending an extra heartbeat to confirm that this node is still the leader";
-            Some(EventKind::Client { text: text.into() })
+            Some(EventKind::Client { text: EXTRA_HEARTBEAT.into() })
         }
         (Role::Follower, Input::Message { from, message }) => {
             let Body::AppendEntries { entries, .. } = &message.body else { return None };

@@ -159,6 +159,23 @@ fn killed_node_may_lose_the_lines_of_one_second() {
 }
 
 #[test]
+fn extra_heartbeats_for_reads_are_no_early_end_and_hide_none() {
+    let read = "1 t1 LEADER CLIENT read: sending an extra heartbeat to confirm that this node is still the leader";
+    let receipt = |millis| lines_at(millis, &["2 t1 FOLLOWER HEARTBEAT received from leader node_1"]);
+
+    // The link delays two of them by 5 s.
+    assert_passes(
+        &(election() + &lines_at(8000, &[read]) + &lines_at(11_000, &[read]) + &receipt(13_000) + &receipt(16_000)),
+    );
+
+    // The leader no longer logs them, because they come in a burst.
+    let start = election() + &lines_at(8000, &[read]) + &receipt(8000) + &heartbeat(9000);
+    assert_passes(&(start.clone() + &String::from_iter([9200, 9600, 10_000, 10_400, 10_800].map(receipt))));
+
+    assert_ends_early(&(start + &receipt(11_010) + &receipt(13_000)), 1, 2);
+}
+
+#[test]
 fn restart_ends_the_comparison() {
     let first_kill = election() + &without(2, &append(8000, 2));
     let reconnection = connection(20_000, 1, "LEADER", 1, 2);

@@ -2,7 +2,7 @@
 //! line. But the other nodes, the *witnesses*, go on logging the messages that they receive from such a process.
 //!
 //! A message is *unlogged* if its sender's lines do not account for it. That is decided by terms, entries and counts,
-//! so the clocks of two nodes are never compared. Here node_2's lines end early:
+//! so the nodes' clocks may differ. Here node_2's lines end early:
 //!
 //! ```text
 //! 12:00:01.000 node_2 t1  FOLLOWER  APPEND     2@1 "a" from leader node_1    its last line
@@ -17,8 +17,9 @@ use std::time::Duration;
 
 use super::ordering::LogLine;
 use super::parsed::{FilePlace, Hole};
+use crate::event::notice::EXTRA_HEARTBEAT;
 use crate::event::{Event, EventKind, PeerState, Reason, Source};
-use crate::types::{EntryId, NodeId, Term};
+use crate::types::{EntryId, MAX_CLUSTER_SIZE, NodeId, Term};
 
 /// A killed process has not printed the lines for its last messages. So a witness may log unlogged ones for this long.
 const MAX_UNLOGGED_TIME: Duration = Duration::from_secs(1);
@@ -101,8 +102,12 @@ struct Sender {
     last_place: Option<FilePlace>,
     highest_term: Term,
     highest_entry: EntryId,
-    /// How many messages of each kind it has sent to each node in `highest_term`, and that node has not logged yet.
-    in_flight: BTreeMap<(Counted, NodeId), u64>,
+    /// How many messages of each kind it has sent to each node in `highest_term`, and that node has not logged. They
+    /// are on their way, or lost.
+    unreceived: BTreeMap<(Counted, NodeId), u64>,
+    heartbeat_interval: Duration,
+    /// Whether it has sent an extra heartbeat for a read in `highest_term`.
+    serves_reads: bool,
 
     /// For each witness, the time of its first unlogged message.
     unlogged_since: BTreeMap<NodeId, Duration>,
@@ -124,11 +129,18 @@ impl Sender {
 
         if line.event.term > self.highest_term {
             self.highest_term = line.event.term;
-            self.in_flight.clear();
+            self.unreceived.clear();
+            self.serves_reads = false;
         }
 
         match &line.event.kind {
-            EventKind::Start { last, .. } | EventKind::Installed { last, .. } => self.record_entry(*last),
+            EventKind::Start { last, settings, .. } => {
+                self.record_entry(*last);
+                if let Some((_, heartbeat_interval)) = settings.times() {
+                    self.heartbeat_interval = heartbeat_interval;
+                }
+            }
+            EventKind::Installed { last, .. } => self.record_entry(*last),
             EventKind::Append { span, .. } => self.record_entry(span.last),
             EventKind::VoteGranted { to, .. } | EventKind::VoteDenied { to, .. } => {
                 self.record_send(Counted::VoteReply, *to);
@@ -136,6 +148,12 @@ impl Sender {
             EventKind::HeartbeatSent { to } => {
                 for follower in to {
                     self.record_send(Counted::Heartbeat, *follower);
+                }
+            }
+            EventKind::Client { text } if text == EXTRA_HEARTBEAT => {
+                self.serves_reads = true;
+                for follower in 1..=MAX_CLUSTER_SIZE {
+                    self.record_send(Counted::Heartbeat, NodeId(follower));
                 }
             }
             _ => {}
@@ -147,7 +165,7 @@ impl Sender {
     }
 
     fn record_send(&mut self, kind: Counted, to: NodeId) {
-        *self.in_flight.entry((kind, to)).or_default() += 1;
+        *self.unreceived.entry((kind, to)).or_default() += 1;
     }
 
     /// `line` is the line in which a witness has logged `message`.
@@ -159,9 +177,16 @@ impl Sender {
         }
 
         let since = *self.unlogged_since.entry(witness).or_insert(line.event.at);
-        if line.event.at > since + MAX_UNLOGGED_TIME {
+        if line.event.at.saturating_sub(since) > self.max_unlogged_time(message) {
             self.proof = Some(Proof { witness, place: line.place });
         }
+    }
+
+    /// During a burst of reads, a leader logs only its regular heartbeats, but a follower may log the extra ones. So
+    /// the unlogged ones must then lie as far apart as two regular ones, less a margin for late timers.
+    fn max_unlogged_time(&self, message: &Message) -> Duration {
+        let may_be_extra = self.serves_reads && matches!(message.content, Content::Counted(Counted::Heartbeat));
+        if may_be_extra { MAX_UNLOGGED_TIME.max(self.heartbeat_interval / 10 * 9) } else { MAX_UNLOGGED_TIME }
     }
 
     /// Returns whether this node's lines account for `message`. A line accounts for a counted message only once.
@@ -176,7 +201,7 @@ impl Sender {
             Content::Term => true,
             Content::Entry(entry) => entry <= self.highest_entry,
             Content::Counted(kind) => {
-                let count = self.in_flight.entry((kind, witness)).or_default();
+                let count = self.unreceived.entry((kind, witness)).or_default();
                 let was_sent = *count > 0;
                 *count = count.saturating_sub(1);
                 was_sent
