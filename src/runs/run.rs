@@ -130,13 +130,18 @@ impl Run {
 
     /// Adds the notice to the output, unless it is there already.
     pub(crate) fn note_lost_lines(&self) -> io::Result<()> {
-        ignore_not_found(files::rename(&self.dir.join(UNUSED_NOTICE_FILE), &self.dir.join(NOTICE_FILE)))
+        let notice = self.dir.join(NOTICE_FILE);
+        match files::rename(&self.dir.join(UNUSED_NOTICE_FILE), &notice) {
+            Err(_) if notice.exists() => Ok(()),
+            result => result,
+        }
     }
 
     /// Deletes the run's own files. Its directory stays if it has others, such as the nodes' data.
     pub(super) fn delete_output(&self) -> io::Result<()> {
-        // If the deletion is interrupted, what remains must not pass for the whole run.
-        self.note_lost_lines()?;
+        // If the deletion is interrupted, what remains must not pass for the whole run. A copy of a run may lack the
+        // hidden file.
+        ignore_not_found(self.note_lost_lines())?;
 
         for part in self.parts()? {
             ignore_not_found(files::remove_file(&self.path_of(&part)))?;

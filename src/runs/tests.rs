@@ -200,6 +200,22 @@ fn later_lines_go_to_the_file_that_has_replaced_a_part() {
 }
 
 #[test]
+#[cfg(unix)] // Windows does not rename a directory with open files
+fn run_that_is_renamed_gets_the_later_lines() {
+    let dir = TempDir::new();
+    let (_locks, run) = start_node(&dir, SETTINGS);
+    let mut writer = PartWriter::open(run.clone(), NodeId(1), 3).unwrap();
+
+    let renamed = dir.0.join("Zoë's run");
+    crate::files::rename(&run.dir, &renamed).unwrap();
+    writer.write("spät\n".as_bytes()).unwrap();
+    assert_eq!(fs::read_to_string(renamed.join("node_1.1.log")).unwrap(), "spät\n");
+
+    // So the node exits if it loses lines now.
+    assert_eq!(run.note_lost_lines().unwrap_err().kind(), ErrorKind::NotFound);
+}
+
+#[test]
 #[cfg(feature = "client")] // the manual
 fn manual_states_the_limits() {
     let page = crate::test_util::manual::read("client/docs/log.md");

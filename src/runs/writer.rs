@@ -44,8 +44,9 @@ impl PartWriter {
 
     /// Appends whole lines. They are not synced, so they survive a killed process, but not a power failure.
     pub fn write(&mut self, lines: &[u8]) -> io::Result<()> {
-        // An editor saves by replacing the file. If its copy lacks lines, the marks of these lines show the gap.
-        if !self.file.is_at_its_path() {
+        // An editor saves by replacing the file. If its copy lacks lines, the marks of these lines show the gap. If the
+        // whole run was moved, the open file is still the right one.
+        if !self.file.is_at_its_path() && self.run.dir.exists() {
             self.file = PartFile::open(self.run.path_of(&self.part))?;
         }
         if self.file.bytes >= self.max_part_bytes {

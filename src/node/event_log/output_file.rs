@@ -83,7 +83,9 @@ impl Progress {
 }
 
 impl FileThread {
-    fn run(mut self) {
+    /// Holds the locks on the runs until the process exits, even after it has given up. A node that restarts then stays
+    /// in this run.
+    fn run(mut self) -> ! {
         let runs_dir = match RunsDir::open(&self.runs_dir) {
             Ok(runs_dir) => runs_dir,
             Err(error) => self.give_up_without_run(&error),
@@ -97,7 +99,7 @@ impl FileThread {
         if open_run.run.note_lost_lines().is_err() {
             fatal(&describe(&self.runs_dir, &error));
         }
-        self.give_up(&error);
+        self.give_up(&error)
     }
 
     fn join_run(&self, runs_dir: &RunsDir) -> io::Result<OpenRun> {
@@ -130,7 +132,7 @@ impl FileThread {
         self.give_up(error)
     }
 
-    /// Prints a warning. Never returns, so that the caller keeps its locks: a node that restarts must stay in the run.
+    /// Prints a warning, and parks the thread.
     fn give_up(self, error: &io::Error) -> ! {
         drop(self.reader);
         self.progress.advance_to(u64::MAX);
