@@ -171,6 +171,12 @@ impl<C> Requests<C> {
         self.pending.contains_key(&token)
     }
 
+    /// Returns when the oldest pending request was submitted.
+    pub fn oldest_submitted_at(&self) -> Option<Duration> {
+        let (_, oldest) = self.pending.first_key_value()?;
+        Some(oldest.submitted_at)
+    }
+
     /// Stops waiting for the commit of a write, because no majority has answered for `silence`. Its entry stays in the
     /// log. Returns the response, or `None` if the write is not pending.
     pub fn abandon_without_majority(&mut self, token: Token, silence: Duration) -> Option<Response<C>> {

@@ -2,12 +2,15 @@
 //! When all slots are in use, a new connection *evicts* the one that has been idle longest: it closes that connection,
 //! and takes its slot. Without eviction, a client whose machine has disappeared would hold its slot forever.
 //!
+//! A connection that awaits a response is spared, unless the server is *stalled*: it cannot answer such requests at
+//! present. They would otherwise fill all slots, and lock out the user who wants to find and remove the cause.
+//!
 //! The thread that accepts connections gets a `Slot` for each from the pool, [`Slots`]. The connection's own thread
 //! then marks the slot as idle while it waits for a request, and as busy while it handles one.
 
 use std::collections::BTreeMap;
 use std::net::{Shutdown, TcpStream};
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -20,20 +23,19 @@ const MIN_IDLE: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A fixed-size pool of connection slots.
-#[derive(Debug)]
 pub struct Slots {
     /// The total number of slots.
     capacity: usize,
     /// The next sequence number. A connection draws one each time that it becomes idle, so a lower number means idle
     /// for longer. The first number that it draws is also the id of its slot.
     next_seq: AtomicU64,
+    is_stalled: AtomicBool,
     state: Mutex<Occupancy>,
     /// Wakes [`Slots::wait_for_slot`] when a [`Slot`] is dropped.
     slot_freed: Condvar,
 }
 
 /// Which slots are in use.
-#[derive(Debug)]
 struct Occupancy {
     /// The connections, by the id of their slot.
     connections: BTreeMap<u64, Connection>,
@@ -42,13 +44,14 @@ struct Occupancy {
 }
 
 /// The pool's record of a connection. It shares `activity` and `unanswered` with the connection's [`Slot`].
-#[derive(Debug)]
 struct Connection {
     stream: Arc<TcpStream>,
     activity: Arc<Mutex<Activity>>,
     /// The number of requests that have no response yet. A connection can be idle and still owe a response: its
-    /// thread has passed a request on, and is waiting for the next one. Such a connection is not evicted.
+    /// thread has passed a request on, and is waiting for the next one.
     unanswered: Arc<AtomicUsize>,
+    /// See [`Slot::on_eviction`].
+    on_eviction: Option<Box<dyn FnOnce() + Send>>,
 }
 
 /// What a connection is doing. This changes twice per request, so each connection has its own lock for it.
@@ -56,8 +59,8 @@ struct Connection {
 enum Activity {
     /// Waiting for the client. The connection with the lowest `seq` has been idle longest.
     Idle { seq: u64, since: Instant },
-    /// Handling a request.
-    Busy,
+    /// Handling a request. `seq` is that of the idle time before it.
+    Busy { seq: u64 },
     /// Evicted in favor of another connection.
     Closed,
 }
@@ -65,12 +68,11 @@ enum Activity {
 /// A connection that may be evicted. Its activity stays locked, so that it cannot become busy before it is closed.
 struct Candidate<'a> {
     id: u64,
-    idle_seq: u64,
+    seq: u64,
     activity: MutexGuard<'a, Activity>,
 }
 
 /// The slot of one connection. Dropping it frees the slot.
-#[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Slots>,
     id: u64,
@@ -82,11 +84,22 @@ pub(crate) struct Slot {
 impl Slots {
     pub fn new(capacity: usize) -> Arc<Slots> {
         let state = Occupancy { connections: BTreeMap::new(), last_acquired: Instant::now() };
-        Arc::new(Slots { capacity, next_seq: AtomicU64::new(0), state: Mutex::new(state), slot_freed: Condvar::new() })
+        Arc::new(Slots {
+            capacity,
+            next_seq: AtomicU64::new(0),
+            is_stalled: AtomicBool::new(false),
+            state: Mutex::new(state),
+            slot_freed: Condvar::new(),
+        })
+    }
+
+    /// While the server is stalled, a connection that awaits a response may be evicted too.
+    pub(crate) fn set_stalled(&self, is_stalled: bool) {
+        self.is_stalled.store(is_stalled, Ordering::Relaxed);
     }
 
     /// Acquires a slot for a connection, which counts as idle until [`Slot::mark_busy`] is called. Returns `None` if
-    /// all slots are in use and no connection is idle.
+    /// all slots are in use and no connection may be evicted.
     pub(crate) fn take(self: &Arc<Slots>, stream: &Arc<TcpStream>) -> Option<Slot> {
         let mut state = self.lock();
         let min_idle = Duration::ZERO;
@@ -120,7 +133,7 @@ impl Slots {
     /// Acquires a slot. If none is free, evicts the longest-idle connection, provided it has been idle for `min_idle`.
     fn acquire(self: &Arc<Slots>, state: &mut Occupancy, stream: &Arc<TcpStream>, min_idle: Duration) -> Option<Slot> {
         if state.connections.len() >= self.capacity {
-            let has_evicted = state.close_longest_idle(min_idle);
+            let has_evicted = state.evict(min_idle, self.is_stalled.load(Ordering::Relaxed));
             if !has_evicted {
                 return None;
             }
@@ -133,8 +146,12 @@ impl Slots {
         let activity = Arc::new(Mutex::new(Activity::Idle { seq: id, since: now }));
         let unanswered = Arc::new(AtomicUsize::new(0));
 
-        let connection =
-            Connection { stream: stream.clone(), activity: activity.clone(), unanswered: unanswered.clone() };
+        let connection = Connection {
+            stream: stream.clone(),
+            activity: activity.clone(),
+            unanswered: unanswered.clone(),
+            on_eviction: None,
+        };
         state.connections.insert(id, connection);
         Some(Slot { slots: self.clone(), id, activity, unanswered })
     }
@@ -143,9 +160,9 @@ impl Slots {
         self.next_seq.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Evicts the longest-idle connection, to free a file descriptor or a thread. Returns false if none is idle.
+    /// Evicts a connection, to free a file descriptor or a thread. Returns false if none may be evicted.
     pub(crate) fn make_room(&self) -> bool {
-        self.lock().close_longest_idle(Duration::ZERO)
+        self.lock().evict(Duration::ZERO, self.is_stalled.load(Ordering::Relaxed))
     }
 
     /// Closes every connection that holds a slot.
@@ -173,37 +190,38 @@ impl Slots {
 }
 
 impl Occupancy {
-    /// Closes the longest-idle connection. Returns false if none has been idle for at least `min_idle`.
-    fn close_longest_idle(&mut self, min_idle: Duration) -> bool {
-        let Some(Candidate { id, mut activity, .. }) = self.find_longest_idle(min_idle) else { return false };
+    /// Closes the connection that [`Occupancy::find_candidate`] returns. Returns false if there is none.
+    fn evict(&mut self, min_idle: Duration, is_stalled: bool) -> bool {
+        let Some(Candidate { id, mut activity, .. }) = self.find_candidate(min_idle, is_stalled) else { return false };
         *activity = Activity::Closed;
         // The lock guard borrows from `self.connections`, so it must be dropped before the removal.
         drop(activity);
 
         let Some(evicted) = self.connections.remove(&id) else { return false };
+        // The client gets no error, because a write that it has sent may still be committed.
         // The connection's thread will read EOF and exit. On Windows, it does so only once the client has closed too.
         let _ = evicted.stream.shutdown(Shutdown::Both);
+        if let Some(on_eviction) = evicted.on_eviction {
+            on_eviction();
+        }
         true
     }
 
-    /// Returns the longest-idle connection among those that have been idle for `min_idle` and owe no response.
-    fn find_longest_idle(&self, min_idle: Duration) -> Option<Candidate<'_>> {
+    /// Returns the connection that has waited longest, for its client or for a response, among those that may be
+    /// evicted.
+    fn find_candidate(&self, min_idle: Duration, is_stalled: bool) -> Option<Candidate<'_>> {
         let mut best: Option<Candidate> = None;
         for (&id, connection) in &self.connections {
             let activity = unpoisoned(connection.activity.lock());
-            let Activity::Idle { seq, since } = *activity else { continue };
-
             let owes_response = connection.unanswered.load(Ordering::Acquire) > 0;
-            if owes_response || since.elapsed() < min_idle {
-                continue;
-            }
 
-            let is_best_so_far = match &best {
-                Some(best) => seq < best.idle_seq,
-                None => true,
+            let seq = match *activity {
+                Activity::Idle { seq, since } if !owes_response && since.elapsed() >= min_idle => seq,
+                Activity::Idle { seq, .. } | Activity::Busy { seq } if owes_response && is_stalled => seq,
+                _ => continue,
             };
-            if is_best_so_far {
-                best = Some(Candidate { id, idle_seq: seq, activity });
+            if best.as_ref().is_none_or(|best| seq < best.seq) {
+                best = Some(Candidate { id, seq, activity });
             }
         }
         best
@@ -213,25 +231,33 @@ impl Occupancy {
 impl Slot {
     /// Marks the connection as waiting for its client, which allows it to be evicted.
     pub fn mark_idle(&self) {
-        let seq = self.slots.draw_seq();
-        self.set(Activity::Idle { seq, since: Instant::now() });
+        let mut activity = unpoisoned(self.activity.lock());
+        if *activity != Activity::Closed {
+            *activity = Activity::Idle { seq: self.slots.draw_seq(), since: Instant::now() };
+        }
     }
 
     /// Marks the connection as handling a request. Returns false if it has already been evicted and closed.
     #[must_use]
     pub fn mark_busy(&self) -> bool {
-        self.set(Activity::Busy)
+        let mut activity = unpoisoned(self.activity.lock());
+        if let Activity::Idle { seq, .. } = *activity {
+            *activity = Activity::Busy { seq };
+        }
+        *activity != Activity::Closed
     }
 
-    /// Sets the activity, unless the connection has been evicted. Returns true on success.
-    fn set(&self, next: Activity) -> bool {
-        let mut activity = unpoisoned(self.activity.lock());
-        if *activity == Activity::Closed {
-            return false;
+    /// Sets a function to call after the connection has been evicted and closed. Closing does not wake a thread that
+    /// waits for a response, so the function must do that.
+    pub fn on_eviction(&self, wake_thread: impl FnOnce() + Send + 'static) {
+        let mut state = self.slots.lock();
+        if let Some(connection) = state.connections.get_mut(&self.id) {
+            connection.on_eviction = Some(Box::new(wake_thread));
+            return;
         }
 
-        *activity = next;
-        true
+        // The connection has already been evicted.
+        wake_thread();
     }
 }
 
@@ -273,6 +299,25 @@ mod tests {
         assert_eq!(slots.taken(), 1, "an evicted slot is not freed twice");
         drop(fourth);
         assert!(slots.take(&streams[4]).is_some() && !slots.make_room());
+        Ok(())
+    }
+
+    #[test]
+    fn only_a_stalled_server_evicts_a_connection_that_awaits_a_response() -> io::Result<()> {
+        let (streams, _clients) = connect_pairs(4)?;
+        let slots = Slots::new(2);
+        let [older, newer] = [0, 1].map(|index| slots.take(&streams[index]).unwrap());
+        older.unanswered.store(1, Ordering::Release);
+        newer.unanswered.store(1, Ordering::Release);
+        assert!(older.mark_busy());
+        assert!(slots.take(&streams[2]).is_none());
+
+        slots.set_stalled(true);
+        let third = slots.take(&streams[2]).unwrap();
+        assert!(!older.mark_busy() && newer.mark_busy());
+
+        let _fourth = slots.take(&streams[3]).unwrap();
+        assert!(!newer.mark_busy() && third.mark_busy(), "the idle connection is newer than the waiting one");
         Ok(())
     }
 

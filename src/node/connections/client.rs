@@ -8,6 +8,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use super::deadline_reader::DeadlineReader;
@@ -26,10 +27,13 @@ use crate::node::sockets::{is_transient, write_with_retry};
 use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
 use crate::wire::linger::linger;
+use crate::wire::slots::Slot;
 use crate::wire::socket;
 
 pub struct Client<'a> {
     conn: &'a Connection,
+    /// The number of requests that the raft loop has not answered yet. The connection's slot shares it.
+    unanswered: Arc<AtomicUsize>,
     /// The raft loop writes the replies to pipelined requests through this. This thread only numbers the requests, and
     /// waits for their replies to be written.
     pipelined_replies: Arc<ReplyWriter>,
@@ -49,8 +53,20 @@ enum Next {
 }
 
 impl<'a> Client<'a> {
-    pub fn new(conn: &'a Connection, pipelined_replies: Arc<ReplyWriter>) -> Client<'a> {
-        Client { conn, pipelined_replies, reply_channel: ReplyChannel::new(), output: String::new(), read_permit: None }
+    pub fn new(conn: &'a Connection, slot: &Slot) -> Client<'a> {
+        let unanswered = slot.unanswered.clone();
+        let pipelined_replies = ReplyWriter::new(conn.stream.clone(), conn.node.pause_gate.clone(), unanswered.clone());
+        let reply_channel = ReplyChannel::new();
+
+        // After an eviction, this thread must exit at once, although its requests stay pending in the raft loop.
+        let writer = pipelined_replies.clone();
+        let cancel_call = reply_channel.canceller();
+        slot.on_eviction(move || {
+            writer.close();
+            cancel_call();
+        });
+
+        Client { conn, unanswered, pipelined_replies, reply_channel, output: String::new(), read_permit: None }
     }
 
     /// Serves the client until the connection must be closed, or fails.
@@ -126,7 +142,10 @@ impl<'a> Client<'a> {
             }
         }
 
+        self.unanswered.store(1, Ordering::Release);
         let mut reply = self.conn.call(request, &self.reply_channel)?;
+        self.unanswered.store(0, Ordering::Release);
+
         let result = self.write_reply(&mut reply);
         // Dropping the permit releases it.
         self.read_permit = None;

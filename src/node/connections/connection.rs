@@ -20,7 +20,6 @@ use crate::http;
 use crate::node::inbox::Incoming;
 use crate::node::limits::{PROGRESS_NOTICE_INTERVAL, SINGLE_WRITE_TIMEOUT};
 use crate::node::peers::link::{ConnectOutcome, Link};
-use crate::node::replies::ReplyWriter;
 use crate::node::sockets::is_transient;
 use crate::raft::ready::Input;
 use crate::text::TextError;
@@ -43,13 +42,6 @@ use crate::wire::socket;
 pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
     socket::set_nodelay(&conn.stream);
     socket::set_write_timeout(&conn.stream, SINGLE_WRITE_TIMEOUT);
-
-    // Copy what is needed from the slot, before it moves into the reader. `unanswered` counts the requests in flight.
-    let has_slot = slot.is_some();
-    let unanswered = match &slot {
-        Some(slot) => slot.unanswered.clone(),
-        None => Arc::default(),
-    };
 
     let deadline_reader = DeadlineReader::new(&conn.stream, slot);
     let mut reader = LineReader::with_budget(deadline_reader, MAX_REQUEST_BYTES, &conn.budgets.line_memory);
@@ -80,9 +72,8 @@ pub fn serve(conn: &Connection, slot: Option<Slot>, client_counter: Arc<()>) {
             Ok(None) => {}
             Err(refusal) => handshake::reject(conn, refusal),
         }
-    } else if has_slot {
-        let writer = ReplyWriter::new(conn.stream.clone(), conn.node.pause_gate.clone(), unanswered);
-        Client::new(conn, writer).serve(&mut reader);
+    } else if let Some(slot) = reader.stream().slot() {
+        Client::new(conn, slot).serve(&mut reader);
     } else {
         conn.refuse(NO_SLOT_MESSAGE);
         linger(&conn.stream);

@@ -33,6 +33,10 @@ impl<'a> DeadlineReader<'a> {
         DeadlineReader { stream, slot, line_timeout: LINE_TIMEOUT, limit, has_socket_timeout: false }
     }
 
+    pub fn slot(&self) -> Option<&Slot> {
+        self.slot.as_ref()
+    }
+
     /// Takes the connection's slot, for handing the connection over to the HTTP server.
     pub fn take_slot(&mut self) -> Option<Slot> {
         self.slot.take()

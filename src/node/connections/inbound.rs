@@ -55,6 +55,14 @@ impl ReplyChannel {
         let (sender, receiver) = channel();
         ReplyChannel { sender, receiver }
     }
+
+    /// Returns a function that ends the wait for a reply, as if the request had timed out.
+    pub fn canceller(&self) -> impl FnOnce() + use<> {
+        let sender = self.sender.clone();
+        move || {
+            let _ = sender.send(Answer::error(ErrorCode::Unconfirmed, "the connection was evicted").into());
+        }
+    }
 }
 
 /// An accepted connection, from a client or a peer.

@@ -36,6 +36,7 @@ impl RaftLoop<Os> {
         loop {
             self.run_once()?;
             self.serve_fault_requests()?;
+            self.replica.io.node.client_slots.set_stalled(self.is_stalled());
         }
     }
 

@@ -30,7 +30,6 @@ pub const IDLE_BUFFER_BYTES: usize = 4096;
 
 /// Orders, buffers and writes the replies of one connection.
 pub struct ReplyWriter {
-    stream: Arc<TcpStream>,
     /// Blocks the background thread while an injected fault pauses the node.
     gate: PauseGate,
     /// Number of requests whose replies have not been written.
@@ -42,6 +41,8 @@ pub struct ReplyWriter {
 
 #[derive(Default)]
 struct WriterState {
+    /// `None` once the connection is closed. A pending request keeps the writer, but must not keep the file descriptor.
+    stream: Option<Arc<TcpStream>>,
     /// The number of the latest request.
     last_request: u64,
     /// The number of the latest request whose reply is buffered or written.
@@ -53,7 +54,6 @@ struct WriterState {
     /// Whether the connection's thread is waiting on `written`.
     has_waiter: bool,
     writing_in_background: bool,
-    closed: bool,
 }
 
 impl WriterState {
@@ -94,10 +94,11 @@ enum WriteOutcome {
 
 impl ReplyWriter {
     /// Creates a writer, which keeps the number of requests in flight in `unanswered`. The listener thread reads that
-    /// counter too. When it closes an idle connection to make room, it spares those that are waiting for a reply.
+    /// counter too. It needs it to choose a connection to evict.
     pub fn new(stream: Arc<TcpStream>, gate: PauseGate, unanswered: Arc<AtomicUsize>) -> Arc<ReplyWriter> {
         socket::set_write_timeout(&stream, LOOP_WRITE_TIMEOUT);
-        Arc::new(ReplyWriter { stream, gate, unanswered, state: Mutex::default(), written: Condvar::new() })
+        let state = WriterState { stream: Some(stream), ..WriterState::default() };
+        Arc::new(ReplyWriter { gate, unanswered, state: Mutex::new(state), written: Condvar::new() })
     }
 
     /// Allocates the next request number, blocking while too many requests are in flight. Fails if the connection is
@@ -121,12 +122,12 @@ impl ReplyWriter {
     /// connection is closed.
     fn wait_until_unanswered_at_most(&self, max_unanswered: usize) -> io::Result<MutexGuard<'_, WriterState>> {
         let mut state = self.lock();
-        while self.unanswered.load(Ordering::Acquire) > max_unanswered && !state.closed {
+        while self.unanswered.load(Ordering::Acquire) > max_unanswered && state.stream.is_some() {
             state.has_waiter = true;
             state = unpoisoned(self.written.wait(state));
         }
 
-        if state.closed {
+        if state.stream.is_none() {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
         Ok(state)
@@ -155,7 +156,8 @@ impl ReplyWriter {
     /// remaining bytes to a background thread.
     fn write(self: &Arc<ReplyWriter>) -> WriteOutcome {
         let mut state = self.lock();
-        if state.closed || state.buffer.is_empty() {
+        let Some(stream) = state.stream.clone() else { return WriteOutcome::Done };
+        if state.buffer.is_empty() {
             return WriteOutcome::Done;
         }
         if state.writing_in_background {
@@ -163,8 +165,8 @@ impl ReplyWriter {
             return WriteOutcome::Done;
         }
 
-        let Ok(unwritten) = try_write(&self.stream, state.buffer.as_bytes()) else {
-            self.close(&mut state);
+        let Ok(unwritten) = try_write(&stream, state.buffer.as_bytes()) else {
+            self.close_locked(&mut state);
             return WriteOutcome::Done;
         };
         if unwritten.is_empty() {
@@ -176,15 +178,15 @@ impl ReplyWriter {
         state.buffer = String::new();
         state.writing_in_background = true;
         let writer = self.clone();
-        let spawned = spawn("slow-client", SMALL_STACK, move || writer.write_in_background(unwritten));
+        let spawned = spawn("slow-client", SMALL_STACK, move || writer.write_in_background(&stream, unwritten));
         if spawned.is_err() {
-            self.close(&mut state);
+            self.close_locked(&mut state);
         }
         WriteOutcome::SocketFull
     }
 
     /// Writes `bytes`, and then the replies that were buffered meanwhile.
-    fn write_in_background(&self, mut bytes: Vec<u8>) {
+    fn write_in_background(&self, stream: &TcpStream, mut bytes: Vec<u8>) {
         let should_retry = |stalled_for| {
             self.gate.wait_if_paused();
             stalled_for < CLIENT_STALL_TIMEOUT
@@ -192,11 +194,11 @@ impl ReplyWriter {
 
         loop {
             self.gate.wait_if_paused();
-            let result = write_with_retry(&self.stream, &bytes, should_retry);
+            let result = write_with_retry(stream, &bytes, should_retry);
 
             let mut state = self.lock();
             if result.is_err() {
-                self.close(&mut state);
+                self.close_locked(&mut state);
                 return;
             }
             if state.buffer.is_empty() {
@@ -220,12 +222,18 @@ impl ReplyWriter {
         self.wake_waiter(state);
     }
 
-    fn close(&self, state: &mut WriterState) {
-        state.closed = true;
+    /// Closes the connection, and ends any wait for replies.
+    pub fn close(&self) {
+        self.close_locked(&mut self.lock());
+    }
+
+    fn close_locked(&self, state: &mut WriterState) {
         state.buffer = String::new();
 
         // The connection's thread reads EOF and exits.
-        let _ = self.stream.shutdown(Shutdown::Both);
+        if let Some(stream) = state.stream.take() {
+            let _ = stream.shutdown(Shutdown::Both);
+        }
         self.wake_waiter(state);
     }
 
@@ -314,7 +322,7 @@ mod tests {
             let count = send_reply()?;
             let reader = thread::spawn(move || BufReader::new(client).lines().collect::<io::Result<Vec<_>>>());
             writer.wait_until_flushed()?;
-            writer.stream.shutdown(Shutdown::Both)?;
+            writer.close();
             let lines = reader.join().expect("the reader does not panic")?;
             assert!(lines.into_iter().eq((1..=count).map(|number| format!("value \"{number} {value}\""))));
         }

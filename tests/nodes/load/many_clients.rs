@@ -124,6 +124,46 @@ fn full_node_evicts_idle_clients_but_not_active_ones() {
     cluster.assert_no_violations();
 }
 
+#[test]
+#[ignore = "needs prlimit"]
+fn requests_that_wait_for_a_majority_do_not_lock_out_new_clients() {
+    require_open_files(600);
+    let mut cluster = TestCluster::new_stopped(3, &[RELAXED_TIMERS[0], RELAXED_TIMERS[1], ("FAULTS", "on")]);
+    (1..=3).for_each(|node| start_with_file_limit(&mut cluster, node, LOW_FILE_LIMIT));
+    cluster.append("first");
+    let leader = cluster.wait_for_leader();
+    cluster.other_nodes(leader).into_iter().for_each(|node| cluster.kill(node));
+
+    let send = |request: &str| {
+        let mut client = cluster.connect_or_fail(leader);
+        let _ = client.send(request);
+        client
+    };
+    let mut oldest = send("append \"oldest\"");
+    cluster.wait_for_log_lines(leader, "\"oldest\" from client", 1);
+
+    // Each kind blocks the connection's thread in another place. A client that has left looks like one that has only
+    // finished sending.
+    let started_at = Instant::now();
+    for request in ["append \"ä\"", "append \"ö\"\nstatus", "log"] {
+        let _waiting: Vec<Connection> = (0..200).map(|_| send(request)).collect();
+        (0..200).for_each(|_| drop(send(request)));
+
+        cluster.wait_until("the leader reports its status", || cluster.status(leader));
+        cluster.wait_until("the leader accepts a fault", || {
+            cluster.inject_fault(leader, "heal").ok().filter(|reply| reply == "ok fault")
+        });
+    }
+    cluster.wait_until("the leader accepts an append", || {
+        let _client = send("append \"newest\"");
+        cluster.log_lines_with(leader, "\"newest\" from client").pop()
+    });
+
+    assert!(started_at.elapsed() < Duration::from_secs(50), "the requests may have timed out instead");
+    assert_eq!(oldest.read_line().unwrap(), "", "an evicted write gets no answer");
+    assert_eq!(cluster.log_lines_with(leader, "ERROR"), [""; 0]);
+}
+
 /// The node must not evict a connection whose XML-RPC call is still pending. Python's XML-RPC client would resend the
 /// call, and the string would be appended twice.
 #[test]
