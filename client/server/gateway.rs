@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use super::nodes::{BuiltinNodes, NodeControl};
 use super::pool::{Pool, WriterPool};
-use super::read_limit::ReadLimit;
 use super::recent_write::RecentWrite;
+use super::request_limit::RequestLimit;
 use super::restart::Restarter;
 use super::write_order::WriteOrder;
 use crate::net::pagination::PageReader;
@@ -44,13 +44,15 @@ pub struct Gateway {
     pub writers: WriterPool,
     /// Keeps the order of the writes to a key while they wait for a leader.
     pub write_order: WriteOrder,
+    /// Limits the number of writes that run at a time.
+    pub write_limit: RequestLimit,
     /// The write for which local reads wait.
     pub recent_write: RecentWrite,
     /// Idle connections for reads. Each connection targets either a specific node or the leader. The "page" in
     /// `PageReader` is one part of a long list, not the web page.
     pub readers: Pool<PageReader>,
     /// Limits the number of linearizable reads that run at a time.
-    pub read_limit: ReadLimit,
+    pub read_limit: RequestLimit,
 
     /// Executes the actions of the page's buttons.
     pub nodes: Box<dyn NodeControl>,
@@ -84,9 +86,10 @@ impl Gateway {
             player: Mutex::new(Box::new(BuiltInPlayer)),
             writers: Pool::default(),
             write_order: WriteOrder::default(),
+            write_limit: RequestLimit::default(),
             recent_write: RecentWrite::default(),
             readers: Pool::default(),
-            read_limit: ReadLimit::default(),
+            read_limit: RequestLimit::default(),
             append_queue: Mutex::default(),
             split_vote_lock: Mutex::default(),
         }

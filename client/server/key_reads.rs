@@ -16,7 +16,7 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::{Answer, Freshness, NodeStatus};
 
 use super::gateway::Gateway;
-use super::read_limit::MAX_RUNNING_READS;
+use super::request_limit::MAX_RUNNING;
 use super::response::{error_response, json_response, node_down_response, retry_later_response};
 use crate::net::pagination::{CHANGING_LIST_HELP, PageReader, ResponsePage};
 use crate::terminal::output::Failure;
@@ -24,8 +24,8 @@ use crate::terminal::output::Failure;
 /// The query for a local read from the port's node.
 pub const LOCAL_QUERY: &str = "consistency=local";
 
-/// The maximum total size of the strings in one response. The server allows 128 connections, so buffered responses use
-/// at most 1 GiB. Only two lists can be larger than this limit: the list under `LOG_KEY`, and the list of all keys.
+/// The maximum total size of the strings in one response. The server allows 160 connections, so buffered responses use
+/// at most 1.25 GiB. Only two lists can be larger than this: the list under `LOG_KEY`, and the list of all keys.
 const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 /// The first delay before a lagging node is asked for its status again. Each further delay is 50% longer.
 const FIRST_POLL_DELAY: Duration = Duration::from_micros(500);
@@ -55,7 +55,7 @@ fn read_within_limit(
     }
 
     let Some(result) = gateway.read_limit.run(read) else {
-        let reason = format!("{MAX_RUNNING_READS} other reads are waiting for the leader; help: try again later");
+        let reason = format!("{MAX_RUNNING} other reads are waiting for the leader; help: try again later");
         return Err(failed_linearizable_read_response(&reason));
     };
     result

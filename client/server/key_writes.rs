@@ -17,8 +17,9 @@ use raft_lab::types::{EntryId, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES,
 
 use super::gateway::Gateway;
 use super::pool::WriteError;
+use super::request_limit::MAX_RUNNING;
 use super::response::{error_response, failed_write_response};
-use super::write_order::CompletedWait;
+use super::write_order::{CompletedWait, Ticket};
 use crate::json::Json;
 use crate::terminal::output::Failure;
 
@@ -35,7 +36,7 @@ pub fn write(gateway: &Gateway, target: Target, key: &str, body: &[u8]) -> Resul
     let result = if target == Target::Leader {
         write_in_order(gateway, key, change)
     } else {
-        gateway.writers.write(&gateway.options, target, change, None)
+        write_within_limit(gateway, || gateway.writers.write(&gateway.options, target, change, None))
     };
     let entry_id = result.map_err(|error| failed_write_response(&error))?;
 
@@ -119,33 +120,42 @@ fn check_limits(write: &KeyWrite) -> Result<(), Response> {
     Ok(())
 }
 
-/// Sends a write to the leader. If earlier writes to the same key are stalled, for example by an election, first waits
-/// until they have ended. Otherwise they could overwrite this newer write.
-fn write_in_order(gateway: &Gateway, key: &str, change: Change) -> Result<Option<EntryId>, WriteError> {
-    let timeout = gateway.options.timeout;
-    let result_if_sent = gateway.write_order.run(key, timeout, |wait| send_to_leader(gateway, change, wait));
-
-    let Some(result) = result_if_sent else {
-        // The wait has used up the whole timeout.
-        let message = format!("not written: {}", describe_long_wait(timeout, timeout));
-        return Err(WriteError { failure: Failure::Failed(message), may_be_committed: false });
+/// Waits for a turn, and then calls `write`.
+fn write_within_limit(
+    gateway: &Gateway,
+    write: impl FnOnce() -> Result<Option<EntryId>, WriteError>,
+) -> Result<Option<EntryId>, WriteError> {
+    let Some(result) = gateway.write_limit.run(write) else {
+        return Err(not_written(&format!(
+            "{MAX_RUNNING} other writes are waiting for the leader; help: try again later"
+        )));
     };
     result
 }
 
-/// `wait` is `None` if the write did not have to wait for earlier writes.
-fn send_to_leader(
-    gateway: &Gateway,
-    change: Change,
-    wait: Option<CompletedWait>,
-) -> Result<Option<EntryId>, WriteError> {
+/// Sends a write to the leader. If earlier writes to the same key are stalled, for example by an election, first waits
+/// until they have ended. Otherwise they could overwrite this newer write.
+fn write_in_order(gateway: &Gateway, key: &str, change: Change) -> Result<Option<EntryId>, WriteError> {
+    // The ticket comes first, because the turns are not given in the order of arrival.
+    let ticket = gateway.write_order.register(key);
+    write_within_limit(gateway, || wait_and_send_to_leader(gateway, change, &ticket))
+}
+
+fn wait_and_send_to_leader(gateway: &Gateway, change: Change, ticket: &Ticket) -> Result<Option<EntryId>, WriteError> {
+    let timeout = gateway.options.timeout;
+    let Ok(wait) = ticket.wait(timeout) else { return Err(not_written(&describe_long_wait(timeout, timeout))) };
+
     let deadline = wait.map(|wait| wait.deadline);
     let result = gateway.writers.write(&gateway.options, Target::Leader, change, deadline);
 
     match wait {
-        Some(wait) => result.map_err(|error| mention_wait(error, wait, gateway.options.timeout)),
+        Some(wait) => result.map_err(|error| mention_wait(error, wait, timeout)),
         None => result,
     }
+}
+
+fn not_written(reason: &str) -> WriteError {
+    WriteError { failure: Failure::Failed(format!("not written: {reason}")), may_be_committed: false }
 }
 
 /// Rewords the error of a write that has waited for earlier writes, so that the user learns about the wait.

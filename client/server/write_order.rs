@@ -38,49 +38,55 @@ pub struct CompletedWait {
     pub deadline: Instant,
 }
 
+/// A write's place in the order. Dropping it ends the write.
+pub struct Ticket<'a> {
+    order: &'a WriteOrder,
+    write: Arc<PendingWrite>,
+}
+
+/// The timeout has expired while a write was waiting for earlier writes.
+#[derive(Debug, PartialEq)]
+pub struct WaitTimedOut;
+
 impl WriteOrder {
-    /// Waits until the stalled writes to `key` have ended, then calls `send_write` and returns its result. The argument
-    /// of `send_write` describes the wait, if there was one.
-    ///
-    /// If `timeout` expires during the wait, returns `None` without calling `send_write`.
-    pub fn run<T>(
-        &self,
-        key: &str,
-        timeout: Duration,
-        send_write: impl FnOnce(Option<CompletedWait>) -> T,
-    ) -> Option<T> {
-        let arrived_at = Instant::now();
-        let write = Arc::new(PendingWrite { key: key.to_string(), arrived_at });
-
-        let mut pending = unpoisoned(self.pending.lock());
-        pending.push(write.clone());
-        let had_to_wait = must_wait(&write, &pending);
-
-        // This returns at once if there is nothing to wait for. Otherwise it releases the lock while it waits.
-        let wakeup = self.write_ended.wait_timeout_while(pending, timeout, |pending| must_wait(&write, pending));
-        let (pending, wait_result) = unpoisoned(wakeup);
-        drop(pending);
-
-        let result = if wait_result.timed_out() {
-            None
-        } else if had_to_wait {
-            let wait = CompletedWait { duration: arrived_at.elapsed(), deadline: arrived_at + timeout };
-            Some(send_write(Some(wait)))
-        } else {
-            Some(send_write(None))
-        };
-
-        self.unregister(&write);
-        result
+    /// Records that a write to `key` has arrived.
+    pub fn register(&self, key: &str) -> Ticket<'_> {
+        let write = Arc::new(PendingWrite { key: key.to_string(), arrived_at: Instant::now() });
+        unpoisoned(self.pending.lock()).push(write.clone());
+        Ticket { order: self, write }
     }
+}
 
-    fn unregister(&self, write: &Arc<PendingWrite>) {
-        let mut pending = unpoisoned(self.pending.lock());
+impl Ticket<'_> {
+    /// Waits until the writes to this key that were stalled on its arrival have ended. Returns `None` if there was
+    /// nothing to wait for.
+    pub fn wait(&self, timeout: Duration) -> Result<Option<CompletedWait>, WaitTimedOut> {
+        let Ticket { order, write } = self;
+        let pending = unpoisoned(order.pending.lock());
+        if !must_wait(write, &pending) {
+            return Ok(None);
+        }
+
+        // This releases the lock while it waits.
+        let time_left = timeout.saturating_sub(write.arrived_at.elapsed());
+        let wakeup = order.write_ended.wait_timeout_while(pending, time_left, |pending| must_wait(write, pending));
+        let (_pending, wait_result) = unpoisoned(wakeup);
+        if wait_result.timed_out() {
+            return Err(WaitTimedOut);
+        }
+
+        Ok(Some(CompletedWait { duration: write.arrived_at.elapsed(), deadline: write.arrived_at + timeout }))
+    }
+}
+
+impl Drop for Ticket<'_> {
+    fn drop(&mut self) {
+        let mut pending = unpoisoned(self.order.pending.lock());
         // Compare the pointers, because two writes can have the same key and arrival time.
-        pending.retain(|other| !Arc::ptr_eq(other, write));
+        pending.retain(|other| !Arc::ptr_eq(other, &self.write));
         drop(pending);
 
-        self.write_ended.notify_all();
+        self.order.write_ended.notify_all();
     }
 }
 
@@ -99,14 +105,15 @@ mod tests {
     #[test]
     fn write_waits_only_for_stalled_write_to_its_key() {
         let order = WriteOrder::default();
-        let runs_at_once = |key| order.run(key, Duration::ZERO, |wait| assert_eq!(wait, None)).is_some();
+        let wait = |key| order.register(key).wait(Duration::ZERO);
         let started_at = Instant::now();
-        let first_write = order.run("ä", Duration::ZERO, |_| {
-            assert!(runs_at_once("ä") || started_at.elapsed() > STALLED_AFTER);
-            thread::sleep(2 * STALLED_AFTER);
-            [runs_at_once("b"), runs_at_once("ä")]
-        });
-        assert_eq!(first_write, Some([true, false]));
+        let first_write = order.register("ä");
+        assert!(wait("ä") == Ok(None) || started_at.elapsed() > STALLED_AFTER);
+
+        thread::sleep(2 * STALLED_AFTER);
+        assert_eq!([wait("b"), wait("ä")], [Ok(None), Err(WaitTimedOut)]);
+
+        drop(first_write);
         assert!(order.pending.lock().unwrap().is_empty());
     }
 }

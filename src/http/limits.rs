@@ -4,7 +4,7 @@ use std::time::Duration;
 
 /// The maximum number of open connections, across all listeners. To make room for another, the server closes the
 /// one that has been idle longest. If none is idle and none closes soon, the new client gets the status 503.
-pub const MAX_CONNECTIONS: usize = 128;
+pub const MAX_CONNECTIONS: usize = 160;
 /// The maximum length of the request line, in bytes. A longer one gets a 414.
 pub const MAX_REQUEST_LINE: usize = 8 * 1024;
 /// The maximum size of a request head (request line and headers), in bytes. A larger one gets a 431.

@@ -26,11 +26,17 @@ fn start(timeout: &str) -> (MockNode, WebServer, Arc<AtomicBool>) {
     (node, web, flag)
 }
 
-/// Sends a write, and closes the connection as Ctrl-C would. Returns once the write has been pending for [`STALL`].
-fn abandon_write(node: &MockNode, web: &WebServer, path: &str, value: &str) {
+fn send_write(web: &WebServer, node: usize, path: &str, value: &str) -> TcpStream {
     let body = put(value);
     let headers = format!("Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {}", body.len());
-    write!(TcpStream::connect(web.address(1)).unwrap(), "POST {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}").unwrap();
+    let mut stream = TcpStream::connect(web.address(node)).unwrap();
+    stream.write_all(format!("POST {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}").as_bytes()).unwrap();
+    stream
+}
+
+/// Sends a write, and closes the connection as Ctrl-C would. Returns once the write has been pending for [`STALL`].
+fn abandon_write(node: &MockNode, web: &WebServer, path: &str, value: &str) {
+    drop(send_write(web, 1, path, value));
     wait_until("the write is forwarded", || node.requests(), |lines| lines.iter().any(|line| line.contains(value)));
     thread::sleep(STALL);
 }
@@ -111,4 +117,34 @@ fn timeout_after_a_wait_also_names_a_missing_leader() {
         error.contains(" s for an earlier write to this key, and then failed: ")
     });
     assert!(error.contains("no leader was found"), "{error}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs prlimit"]
+fn writes_that_wait_for_majority_leave_connections_for_other_requests() {
+    use raft_lab::http::MAX_CONNECTIONS;
+
+    crate::common::require_open_files(3 * MAX_CONNECTIONS);
+    let mut cluster = TestCluster::start_with_fixed_leader(3, &[]);
+    let leader = cluster.wait_for_leader();
+    cluster.append("grüße");
+    for follower in cluster.other_nodes(leader) {
+        cluster.kill(follower);
+    }
+
+    // Writes to one key wait for each other, those with `only=node` only for the leader.
+    for path in ["/keys/a", "/keys/a?only=node"] {
+        let web = WebServer::start(&cluster, &["--timeout", "600"]);
+        let _waiting: Vec<TcpStream> = (0..MAX_CONNECTIONS).map(|_| send_write(&web, leader, path, "ä")).collect();
+
+        // A busy machine can delay the rejection of the surplus writes.
+        wait_until("the page is served", || web.get(1, "/").status, |status| *status == 200);
+        web.get(leader, "/admin/status").expect_status(200);
+        web.get(leader, "/keys?consistency=local").expect_status(200);
+
+        let response = web.post(leader, path, &put("ö")).expect_status(503);
+        assert!(response.error().starts_with("not written: 64 other writes are waiting"), "{}", response.body);
+        assert!(response.body.contains(r#""may_still_happen":false"#), "{}", response.body);
+    }
 }
