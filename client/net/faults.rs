@@ -146,18 +146,23 @@ fn send_to_node(options: &Options, node: NodeId, faults: Vec<Fault>) -> Result<(
     let mut connection = connect_to_node(options, node)?;
 
     for fault in faults {
-        // Use the full request timeout, because the node replies only after its current disk sync has finished.
-        let answer = connection.request(&Request::Fault(fault), options.timeout)?;
-        match answer {
-            Answer::FaultInjected => {}
-            Answer::Error { text, .. } => return Err(NoAnswer::fault_rejected(&text)),
-            _ => return Err(NoAnswer::from("unexpected answer")),
-        }
+        connection.send([&Request::Fault(fault)])?;
+        receive_confirmation(options, &mut connection)?;
     }
     Ok(())
 }
 
-fn connect_to_node(options: &Options, node: NodeId) -> Result<Connection, NoAnswer> {
+/// Receives the reply to a fault.
+pub fn receive_confirmation(options: &Options, connection: &mut Connection) -> Result<(), NoAnswer> {
+    // Use the full request timeout, because the node replies only after its current disk sync has finished.
+    match connection.receive(options.timeout)? {
+        Answer::FaultInjected => Ok(()),
+        Answer::Error { text, .. } => Err(NoAnswer::fault_rejected(&text)),
+        _ => Err(NoAnswer::from("unexpected answer")),
+    }
+}
+
+pub fn connect_to_node(options: &Options, node: NodeId) -> Result<Connection, NoAnswer> {
     let polled = poll_node(options, node)?;
     match polled.status {
         Ok(_) => polled.connection.ok_or_else(|| NoAnswer::from(NoAnswerKind::Closed)),

@@ -302,6 +302,7 @@ fn describe(request: &Request) -> String {
         Request::Watch { .. } => "watch".to_string(),
         Request::Fault(fault) => format!("fault {fault}"),
         Request::Faults => "faults".to_string(),
+        Request::HealOnClose => "heal-on-close".to_string(),
         Request::Timers => "timers".to_string(),
         Request::Cluster => "cluster".to_string(),
         Request::Help => "help".to_string(),

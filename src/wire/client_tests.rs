@@ -34,6 +34,7 @@ const REQUESTS: &[&str] = &[
     "fault cut 2 3",
     "fault crash --for 15s",
     "faults",
+    "heal-on-close",
     "watch past marks",
     "timers",
     "cluster",
@@ -158,13 +159,13 @@ fn errors_name_the_unknown_command_or_invalid_field() {
     for (line, expected) in [
         (
             "foo bar",
-            "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults, timers, cluster, help or hello",
+            "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults, heal-on-close, timers, cluster, help or hello",
         ),
         ("timers now", "error bad-request timers: expected the end of the line, found \" now\""),
         ("log 5", "error bad-request log: expected from=, found \"5\""),
         (
             "",
-            "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults, timers, cluster, help or hello, found nothing",
+            "error bad-request expected append, put, append-to, get, keys, session, log, status, disk, watch, readmit, fault, faults, heal-on-close, timers, cluster, help or hello, found nothing",
         ),
     ] {
         let actual = Request::decode(line).map_err(|error| encode(&Answer::for_invalid_request(line, &error)));

@@ -70,8 +70,7 @@ fn print_introduction(
     narrator.print_title(&scenario.name, &scenario.description)?;
 
     if config.is_live {
-        narrator.print_paragraph("Running on your cluster. If you interrupt this, run:")?;
-        narrator.print_shell_command(&config.options.client_command("heal"))?;
+        narrator.print_paragraph("Running on your cluster.")?;
 
         // The timers in `settings` are only assumed, so leave them out.
         let pre_vote = if settings.pre_vote { "on" } else { "off" };

@@ -5,6 +5,7 @@
 //! There are two kinds of cluster. A *temporary* cluster consists of child processes that are started for one scenario.
 //! An *existing* cluster was started by the user, and keeps running afterwards.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -13,12 +14,12 @@ use raft_lab::types::{EntryId, NodeId, Term};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 
+use super::fault_connections::{FaultConnections, FaultError};
 use super::narrator::{Narrator, truncate_line};
 use super::nodes::ScenarioNodes;
 use super::received_lines::{LineIndex, ReceivedLines};
 use crate::log_output::feed::FeedItem;
 use crate::net::connection::Connection;
-use crate::net::faults::{self, heal_all_nodes};
 use crate::net::status::{connect_with_status, find_leader_status, query_active_faults};
 use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::Failure;
@@ -83,6 +84,7 @@ pub struct Harness {
     pub lines: ReceivedLines,
     /// The stopped nodes. Each value is the index of the first log line that can report the node's restart.
     stopped_nodes: BTreeMap<NodeId, LineIndex>,
+    fault_connections: RefCell<FaultConnections>,
 }
 
 impl Harness {
@@ -98,6 +100,7 @@ impl Harness {
             cluster_nodes,
             lines: ReceivedLines::default(),
             stopped_nodes: BTreeMap::new(),
+            fault_connections: RefCell::default(),
         }
     }
 
@@ -118,12 +121,13 @@ impl Harness {
     /// Stops a temporary cluster, or removes the faults from an existing one. Returns the narrator, and the log output
     /// of each node.
     pub fn tear_down(mut self) -> (Narrator, BTreeMap<NodeId, String>) {
+        let nodes: Vec<NodeId> = self.all_nodes().collect();
         if !self.cluster_nodes.is_temporary() {
-            heal_all_nodes(&self.options);
+            // This includes the nodes that count as stopped, because they may only be isolated.
+            let _ = self.send_fault(&nodes, Fault::Heal);
         }
 
         // Only child processes are killed, so this does not affect an existing cluster.
-        let nodes: Vec<NodeId> = self.all_nodes().collect();
         for &node in &nodes {
             self.cluster_nodes.kill(node);
         }
@@ -330,17 +334,21 @@ impl Harness {
 
     /// Injects a list of faults into each of the given nodes. Fails if any node does not apply them.
     pub fn send_faults(&self, faults_by_node: &[(NodeId, Vec<Fault>)]) -> ScenarioResult {
-        for (node, result) in faults::send_faults(&self.options, faults_by_node) {
-            let Err(error) = result else { continue };
+        let result = self.fault_connections.borrow_mut().inject(&self.options, faults_by_node);
+        let Err(FaultError { node, cause }) = result else { return Ok(()) };
 
-            let mut message = format!("{node}: {error}");
-            if error.kind.is_stopped() {
-                let how_to_start = self.options.runner().start_hint(&[node]);
-                message.push_str(&format!("; help: {how_to_start}"));
-            }
-            return Err(ScenarioError::cannot_run(message));
+        let mut message = format!("{node}: {cause}");
+        if cause.kind.is_stopped() {
+            let how_to_start = self.options.runner().start_hint(&[node]);
+            message.push_str(&format!("; help: {how_to_start}"));
         }
-        Ok(())
+        Err(ScenarioError::cannot_run(message))
+    }
+
+    /// Fails unless all running nodes accept faults. Injects none.
+    pub fn check_faults_are_on(&self) -> ScenarioResult {
+        let empty_lists: Vec<_> = self.running_nodes().into_iter().map(|node| (node, Vec::new())).collect();
+        self.send_faults(&empty_lists)
     }
 
     /// Injects the same fault into all `nodes`.

@@ -15,6 +15,7 @@ mod requests;
 mod timers;
 
 // Controlling the nodes, collecting their log lines, and printing the progress.
+mod fault_connections;
 pub mod harness;
 pub mod narrator;
 pub mod nodes;

@@ -59,12 +59,14 @@ pub fn split_vote(
     narrator: Narrator,
 ) -> Result<SplitVoteOutcome, Failure> {
     let mut plan = SplitVotePlan::assign_roles(options, requested_candidates)?;
-    narrator.print_legend()?;
 
     let nodes = ScenarioNodes::attach(options)?;
     let mut harness = Harness::new(nodes, narrator, HEARTBEAT_INTERVAL);
     // Keep the harness from waiting for the stopped nodes.
     harness.mark_stopped(&plan.stopped_nodes);
+
+    harness.check_faults_are_on().map_err(|error| explain_error(error, &plan, options))?;
+    harness.narrator.print_legend()?;
 
     if !plan.has_one_term {
         // A node that has been cut off may depose the leader, which changes the roles.

@@ -16,6 +16,7 @@ use super::inbound::{Connection, ReplyChannel};
 use super::permits::Permit;
 use crate::event::mark::Mark;
 use crate::event::paint;
+use crate::node::faults::{self, Rejection};
 use crate::node::inbox::{Incoming, ReplyTo};
 use crate::node::limits::{
     CLIENT_STALL_TIMEOUT, LINE_TIMEOUT, PAGE_PERMIT_TIMEOUT, PAGE_WRITE_TIMEOUT, REPLY_FLUSH_BYTES,
@@ -25,6 +26,7 @@ use crate::node::replies::reply::Reply;
 use crate::node::replies::{IDLE_BUFFER_BYTES, ReplyWriter};
 use crate::node::sockets::{is_transient, write_with_retry};
 use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
+use crate::wire::fault::Fault;
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
 use crate::wire::linger::linger;
 use crate::wire::slots::Slot;
@@ -43,6 +45,8 @@ pub struct Client<'a> {
     output: String,
     /// Held during a read. The reply can be large, so only a limited number of clients get a permit at a time.
     read_permit: Option<Permit>,
+    /// Set by [`Request::HealOnClose`].
+    heals_on_close: bool,
 }
 
 /// What to do after a line has been handled.
@@ -66,7 +70,15 @@ impl<'a> Client<'a> {
             cancel_call();
         });
 
-        Client { conn, unanswered, pipelined_replies, reply_channel, output: String::new(), read_permit: None }
+        Client {
+            conn,
+            unanswered,
+            pipelined_replies,
+            reply_channel,
+            output: String::new(),
+            read_permit: None,
+            heals_on_close: false,
+        }
     }
 
     /// Serves the client until the connection must be closed, or fails.
@@ -75,6 +87,10 @@ impl<'a> Client<'a> {
             if next == Next::Close {
                 break;
             }
+        }
+
+        if self.heals_on_close && faults::has_any(&self.conn.node) {
+            let _ = self.conn.call(Request::Fault(Fault::Heal), &self.reply_channel);
         }
 
         let _ = self.pipelined_replies.wait_until_flushed();
@@ -121,6 +137,13 @@ impl<'a> Client<'a> {
                 self.watch(with_history, with_marks)?;
                 return Ok(Next::Close);
             }
+            Request::HealOnClose => match faults::rejection(&self.conn.node, &Fault::Heal) {
+                Some(Rejection { code, reason }) => self.write_answer(Answer::error(code, &reason))?,
+                None => {
+                    self.heals_on_close = true;
+                    self.write_answer(Answer::FaultInjected)?;
+                }
+            },
             _ => self.call_and_reply(request)?,
         }
         Ok(Next::ReadLine)

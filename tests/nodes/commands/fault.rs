@@ -1,6 +1,6 @@
 //! Tests the fault injection commands (`client fault`, `partition`, `heal` and `split-vote`) against node processes.
 
-use std::process::{Output, Stdio};
+use std::process::{Child, Output, Stdio};
 use std::thread;
 
 use crate::common::{
@@ -156,6 +156,7 @@ fn fault_commands_fail_with_hint_when_faults_are_disabled() {
         let error = expect_failure(&cluster, arguments, 1);
         assert!(error.contains("start the node with FAULTS=on or --faults on"), "{error}");
     }
+    assert_eq!(run_client(&cluster, &["split-vote"]).stdout, b"", "it must not explain what it cannot do");
     let output = run_client(&cluster, &["--cluster", &cluster.peer_list(), "scenario", "split-vote"]);
     let verdict = "FAIL split-vote: cannot run the story: node_1: ";
     assert!(String::from_utf8_lossy(&output.stdout).contains(verdict), "{output:?}");
@@ -326,19 +327,47 @@ fn one_of_the_candidates_wins_after_the_split_vote() {
     cluster.assert_no_violations();
 }
 
-#[test]
-fn split_vote_can_be_interrupted() {
-    let cluster = cluster_with_impatient_leader("100000-200000", &[]);
-    let mut command = clean_command(binary_path("client"));
-    let mut child =
-        command.env("CLUSTER", cluster.peer_list()).arg("split-vote").stdout(Stdio::null()).spawn().unwrap();
-    [2, 3].into_iter().for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
-    child.kill().and_then(|()| child.wait()).unwrap();
-    let status = expect_success(&cluster, &["status"]);
-    assert!(status.contains("\nnode_1: timer off: ") && status.contains("until you run `client heal`"), "{status}");
-    expect_success(&cluster, &["heal"]);
-    assert_no_faults(&cluster);
+/// Kills the client, and waits until the nodes have removed its faults.
+fn interrupt(mut client: Child, cluster: &TestCluster) {
+    client.kill().and_then(|()| client.wait()).unwrap();
+    for node in 1..=cluster.size() {
+        cluster.wait_until("the node has no faults", || {
+            cluster.request(node, "faults").ok().filter(|lines| lines == &["end-of-faults"])
+        });
+    }
     cluster.append("after the interruption");
+}
+
+fn spawn_client(cluster: &TestCluster, arguments: &[&str]) -> Child {
+    let mut command = clean_command(binary_path("client"));
+    command.env("CLUSTER", cluster.peer_list()).args(arguments);
+    command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap()
+}
+
+#[test]
+fn interrupted_split_vote_heals_all_nodes() {
+    let cluster = cluster_with_impatient_leader("100000-200000", &[]);
+    let client = spawn_client(&cluster, &["split-vote"]);
+
+    // The old leader's timers stay paused until a candidate times out.
+    [2, 3].into_iter().for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
+    assert!(cluster.request(1, "faults").unwrap().contains(&"fault timer off".to_string()));
+    interrupt(client, &cluster);
+}
+
+/// The crashed node is on its second connection by then.
+#[test]
+fn interrupted_live_story_heals_all_nodes() {
+    let cluster = cluster_with_impatient_leader("2500-4000", &[]);
+    let dir = TempDir::new();
+    let story = dir.path().join("lange Geschichte.txt");
+    let endless_steps = "append 1 ä\ndeliver\n".repeat(200);
+    std::fs::write(&story, format!("lab 3\ntimer 1\ndeliver\ncrash 3\n{endless_steps}")).unwrap();
+    let client = spawn_client(&cluster, &["scenario", "--live", story.to_str().unwrap()]);
+
+    cluster.wait_for_log_lines(2, "\"ä\"", 1);
+    assert_ne!(cluster.request(3, "faults").unwrap(), ["end-of-faults"]);
+    interrupt(client, &cluster);
 }
 
 #[test]

@@ -10,8 +10,7 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use crate::common::{
-    KillOnDrop, SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, client_harness, shorten_client_path,
-    unescape_paths,
+    KillOnDrop, SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, client_harness, unescape_paths,
 };
 
 /// The scenarios, in order. Users' shell scripts select them by name or number, so names and order must not change.
@@ -157,8 +156,6 @@ fn scenarios_run_on_live_cluster_with_pre_vote() {
     assert!(printed.contains("Both say yes."), "the pre-vote is not narrated:\n{printed}");
     // The client cannot ask for the heartbeat interval, so it must not state one.
     assert!(printed.contains("Settings: 3 nodes, pre-vote on.\n"), "{printed}");
-    // The command must stay on one line, however long the client's path is.
-    assert!(shorten_client_path(&printed).contains("$ client heal\n"), "{printed}");
     cluster.flush_log_lines();
     // The story's text refers to term 2, but this cluster is in a later term. The output must show the actual term.
     let term = cluster.newest_term();
