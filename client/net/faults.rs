@@ -11,7 +11,7 @@ use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::fault::{CutDirection, Fault};
 
 use crate::net::connection::{Connection, resource_error};
-use crate::net::status::{SizeMismatch, poll_node};
+use crate::net::status::{PolledNode, SizeMismatch, check_one_cluster, poll_node, poll_responsive, statuses_of};
 use crate::os::thread::start_thread;
 use crate::terminal::options::{Arguments, Audience, Options, parse_integer};
 use crate::terminal::output::Failure;
@@ -121,8 +121,45 @@ pub fn partition_faults(groups: &[Vec<NodeId>]) -> Vec<(NodeId, Vec<Fault>)> {
 /// The result of injecting faults, for each node.
 pub type FaultResults = Vec<(NodeId, Result<(), NoAnswer>)>;
 
-/// Sends faults to several nodes in parallel. Each node receives its faults in the given order.
-pub fn send_faults(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -> FaultResults {
+/// Sends faults to several nodes in parallel. Each node receives its faults in the given order. If the addresses lead
+/// to several clusters, fails and sends nothing.
+pub fn send_faults(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -> Result<FaultResults, Failure> {
+    let polled_nodes = poll_responsive(options)?;
+    send_if_one_cluster(options, &polled_nodes, faults_by_node)
+}
+
+/// Removes all link and timer faults from all nodes. Fails like [`send_faults`].
+pub fn heal_all_nodes(options: &Options) -> Result<FaultResults, Failure> {
+    // Use the ids that the nodes report, because the list may have only some nodes, such as 1 and 3.
+    let polled_nodes = poll_responsive(options)?;
+    let nodes: BTreeSet<NodeId> = polled_nodes.iter().map(|polled| polled.node).collect();
+
+    let faults_by_node: Vec<_> = nodes.into_iter().map(|node| (node, vec![Fault::Heal])).collect();
+    send_if_one_cluster(options, &polled_nodes, &faults_by_node)
+}
+
+fn send_if_one_cluster(
+    options: &Options,
+    polled_nodes: &[PolledNode],
+    faults_by_node: &[(NodeId, Vec<Fault>)],
+) -> Result<FaultResults, Failure> {
+    check_one_cluster(polled_nodes)?;
+    if statuses_of(polled_nodes).next().is_some() {
+        return Ok(send_in_parallel(options, faults_by_node));
+    }
+
+    // No node has answered, so asking again would only double the wait.
+    let mut results = Vec::new();
+    for polled in polled_nodes {
+        let is_target = faults_by_node.iter().any(|(node, _)| *node == polled.node);
+        if is_target && let Err(error) = &polled.status {
+            results.push((polled.node, Err(error.clone())));
+        }
+    }
+    Ok(results)
+}
+
+fn send_in_parallel(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -> FaultResults {
     let mut threads = Vec::new();
     for (node, faults) in faults_by_node.iter().cloned() {
         let options = options.clone();
@@ -182,12 +219,6 @@ pub fn check_address_count(options: &Options, results: &FaultResults) -> Option<
     }
 
     SizeMismatch::poll(options)
-}
-
-/// Removes all link and timer faults from all nodes.
-pub fn heal_all_nodes(options: &Options) -> FaultResults {
-    let faults_by_node: Vec<_> = options.cluster.members().map(|(node, _)| (node, vec![Fault::Heal])).collect();
-    send_faults(options, &faults_by_node)
 }
 
 #[cfg(test)]

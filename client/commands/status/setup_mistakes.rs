@@ -6,7 +6,6 @@
 //! which the caller must have requested.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 use std::thread;
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::Fault;
 
-use crate::net::status::{PolledNode, connect_with_status, statuses_of};
+use crate::net::status::{PolledNode, connect_with_status, describe_cluster_ids, describe_disagreement, statuses_of};
 
 const CONNECTION_MANUAL: &str = "See \"If nodes do not connect\" in client/docs/cluster.md";
 
@@ -81,36 +80,6 @@ fn describe_cluster_id_mismatch(nodes: &[PolledNode]) -> Option<String> {
          so delete no data directory; help: check the addresses in CLUSTER or --cluster. If they are right, see \
          \"Data of two clusters\" in client/docs/data.md"
     ))
-}
-
-/// Lists which nodes have which cluster ID, or returns `None` if all known IDs agree. `label` names a node.
-fn describe_cluster_ids(nodes: &[PolledNode], label: fn(&PolledNode) -> String) -> Option<String> {
-    let mut known_ids = Vec::new();
-    for polled in nodes {
-        if let Ok(status) = &polled.status
-            && let Some(cluster_id) = status.cluster
-        {
-            known_ids.push((label(polled), cluster_id));
-        }
-    }
-    describe_disagreement(known_ids)
-}
-
-/// Lists which nodes have which value, as in `1 on node_1, 3 on node_2 and node_3`. Returns `None` if all agree.
-fn describe_disagreement<N: Display, T: Ord + Display>(values: Vec<(N, T)>) -> Option<String> {
-    let mut nodes_by_value: BTreeMap<T, Vec<N>> = BTreeMap::new();
-    for (node, value) in values {
-        nodes_by_value.entry(value).or_default().push(node);
-    }
-    if nodes_by_value.len() < 2 {
-        return None;
-    }
-
-    let mut groups = Vec::new();
-    for (value, nodes) in &nodes_by_value {
-        groups.push(format!("{value} on {}", join_with_and(nodes)));
-    }
-    Some(groups.join(", "))
 }
 
 /// For each running node that other nodes cannot connect to (the *target*), those other nodes (the *sources*). For

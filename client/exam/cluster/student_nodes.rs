@@ -163,8 +163,8 @@ impl NodeControl for StudentNodes {
         Ok(None)
     }
 
-    fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> FaultResults {
-        faults.iter().map(|(node, node_faults)| (*node, self.apply_faults(*node, node_faults))).collect()
+    fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> Result<FaultResults, Failure> {
+        Ok(faults.iter().map(|(node, node_faults)| (*node, self.apply_faults(*node, node_faults))).collect())
     }
 
     /// Makes node_1 and node_3 candidates at the same time. To do so, it restarts all nodes, and gives node_1 and

@@ -17,7 +17,7 @@ use crate::net::advice::nodes_with_verb;
 use crate::net::connection::{Connection, is_other_service};
 use endpoints::{endpoint_label, has_unready_node, is_leader_busy, is_unconfirmed_by_leader, unanswered_endpoints};
 pub use timeout::timeout_error;
-pub use two_clusters::NOT_ONE_CLUSTER;
+use two_clusters::NOT_ONE_CLUSTER;
 
 /// Describes why the request is waiting. For example: `no leader found yet; node_2 and node_3 are unreachable`.
 pub fn wait_reason(route: &Route<Connection>, cluster: &Cluster) -> String {

@@ -24,6 +24,8 @@ use crate::terminal::output::{Failure, print_stderr};
 const THREAD_GRACE_PERIOD: Duration = Duration::from_millis(200);
 /// How long the search for one node waits for its listed address, before it also asks the other addresses.
 const LISTED_ADDRESS_WAIT: Duration = Duration::from_millis(300);
+/// How long [`poll_responsive`] waits after the first reply, in addition to twice the time that this reply has taken.
+const SLOWER_NODES_WAIT: Duration = Duration::from_millis(300);
 /// A failure before 90% of the timeout is a real error, such as a refused connection. A later one counts as a timeout.
 const EARLY_FAILURE_FRACTION: f32 = 0.9;
 /// Once any node has replied, retries must fit into a tenth of `--timeout`, counted from the first attempt.
@@ -71,6 +73,8 @@ impl PolledNode {
 pub(super) enum StopEarly {
     Never,
     OnAnyReply,
+    /// Like `OnAnyReply`, but gives the other nodes a moment to reply too.
+    SoonAfterAnyReply,
     OnReplyFrom(NodeId),
     /// On a reply from any node that reports the listed id of its address.
     OnReplyWithListedId,
@@ -81,7 +85,7 @@ impl StopEarly {
         let Ok(status) = &polled.status else { return false };
         match self {
             StopEarly::Never => false,
-            StopEarly::OnAnyReply => true,
+            StopEarly::OnAnyReply | StopEarly::SoonAfterAnyReply => true,
             StopEarly::OnReplyFrom(wanted_id) => status.node == wanted_id,
             StopEarly::OnReplyWithListedId => status.node == polled.node,
         }
@@ -97,6 +101,13 @@ struct ThreadResult {
 /// Polls all nodes in parallel. A node that does not reply in time appears in the result with an error.
 pub fn poll_all(options: &Options) -> Result<Vec<PolledNode>, Failure> {
     let polled_nodes = poll_with_retries(options, StopEarly::Never);
+    check_all_were_asked(&polled_nodes)?;
+    Ok(polled_nodes)
+}
+
+/// Like [`poll_all`], but does not wait for a node that is much slower than another, such as a frozen one.
+pub fn poll_responsive(options: &Options) -> Result<Vec<PolledNode>, Failure> {
+    let polled_nodes = poll_with_retries(options, StopEarly::SoonAfterAnyReply);
     check_all_were_asked(&polled_nodes)?;
     Ok(polled_nodes)
 }
@@ -204,16 +215,19 @@ pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEa
     // Now only the threads have senders, so the channel closes when all of them have finished.
     drop(sender);
 
-    let deadline = Instant::now() + thread_timeout + THREAD_GRACE_PERIOD;
+    let mut deadline = Instant::now() + thread_timeout + THREAD_GRACE_PERIOD;
     loop {
         let time_left = deadline.saturating_duration_since(Instant::now());
         let Ok(ThreadResult { listed_id, result }) = receiver.recv_timeout(time_left) else { break };
         let Some(polled) = polled_nodes.iter_mut().find(|polled| polled.node == listed_id) else { continue };
 
         polled.record(result, started_at.elapsed(), timeout);
-        if stop_early.is_triggered_by(polled) {
-            break;
+        if !stop_early.is_triggered_by(polled) {
+            continue;
         }
+
+        let StopEarly::SoonAfterAnyReply = stop_early else { break };
+        deadline = deadline.min(Instant::now() + SLOWER_NODES_WAIT + 2 * started_at.elapsed());
     }
 
     correct_node_ids(&mut polled_nodes);

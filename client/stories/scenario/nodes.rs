@@ -14,9 +14,7 @@ use raft_lab::types::NodeId;
 
 use crate::local_node::{Process, node_arguments};
 use crate::log_output::feed::{BacklogMode, FeedItem, watch_nodes};
-use crate::net::advice::status_help;
-use crate::net::explain::NOT_ONE_CLUSTER;
-use crate::net::status::{PolledNode, SizeMismatch, loopback_cluster, poll_all, statuses_of};
+use crate::net::status::{PolledNode, SizeMismatch, check_one_cluster, loopback_cluster, poll_all, statuses_of};
 use crate::os::temp_dir::TempDir;
 use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
@@ -78,11 +76,7 @@ impl ScenarioNodes {
         }
 
         // A story writes to the nodes directly, so each of them must be in the cluster.
-        let cluster_ids: BTreeSet<_> = statuses_of(&polled).filter_map(|status| status.cluster).collect();
-        if cluster_ids.len() > 1 {
-            let help = status_help(options);
-            return Err(Failure::Failed(format!("{NOT_ONE_CLUSTER}\n{help}")));
-        }
+        check_one_cluster(&polled)?;
 
         // The user may list the addresses in any order, so use the ids that the nodes report.
         let cluster = cluster_of(&polled)?;

@@ -96,7 +96,7 @@ fn write_never_reaches_the_cluster_of_one_wrong_address() {
     assert!(output.status.success(), "{output:?}");
     assert_eq!(own.wait_for_equal_logs().len(), 2);
     assert_refused(&["append", "--node", "1", "x"], "not written");
-    assert_refused(&["scenario", "--live", "typical-run"], "help: for details");
+    assert_refused(&["scenario", "--live", "typical-run"], "none was changed");
 
     own.kill(3);
     assert_refused(&["append", "x"], "not written");
@@ -105,6 +105,35 @@ fn write_never_reaches_the_cluster_of_one_wrong_address() {
 
     assert_eq!(own.wait_for_equal_logs().len(), 2);
     assert_eq!(other.wait_for_equal_logs().len(), 1);
+}
+
+#[test]
+fn faults_reach_no_node_if_the_list_has_two_clusters() {
+    let [own, other] = [3, 1].map(|size| TestCluster::start_with_fixed_leader(size, &[("FAULTS", "on")]));
+    for cluster in [&own, &other] {
+        cluster.append("first");
+        cluster.wait_for_equal_logs();
+    }
+    let mixed_list = [other.address(1), own.address(2), own.address(3)].map(|address| address.to_string()).join(",");
+    let own_list = format!("{},{}", own.address(2), own.address(3));
+    let active_faults = |cluster: &TestCluster, node| cluster.request(node, "faults").unwrap().len() - 1;
+    assert_eq!(own.inject_fault(3, "delay 2 1ms").unwrap(), "ok fault");
+
+    for arguments in
+        [&["fault", "1", "timer", "off"][..], &["fault", "2", "timer", "off"], &["partition", "2"], &["heal"]]
+    {
+        let output = run_client(&[&mixed_list], arguments);
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(utf8(&output.stderr).ends_with(&format!(" use --cluster {own_list}\n")), "{output:?}");
+    }
+    let web = WebServer::start_for_cluster(&mixed_list, 3, &[]);
+    assert!(web.post(1, "/admin/heal", "{}").expect_status(503).error().contains("not one cluster"));
+    assert_eq!([active_faults(&other, 1), active_faults(&own, 2), active_faults(&own, 3)], [0, 0, 1]);
+
+    // The suggested list lacks node_1, so the exit code is not 0.
+    let output = run_client(&[&own_list], &["heal"]);
+    assert_eq!(utf8(&output.stdout), "node_2: healed\nnode_3: healed\n", "{output:?}");
+    assert_eq!(active_faults(&own, 3), 0);
 }
 
 #[test]
