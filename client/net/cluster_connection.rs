@@ -253,17 +253,9 @@ impl ClusterConnection {
     }
 }
 
-/// Requests the node's status. With `probe.asks_disk`, also asks how long its current disk sync has been running.
 fn run_probe(probe: &Probe) -> Result<ProbeReply<Connection>, NoAnswer> {
-    let (mut connection, status) = connect_with_status(&probe.address, probe.timeout())?;
-    if !probe.asks_disk {
-        return Ok(ProbeReply { connection, status, syncing: None });
-    }
-
-    match connection.request(&Request::Disk, probe.timeout())? {
-        Answer::Disk { syncing } => Ok(ProbeReply { connection, status, syncing: Some(syncing) }),
-        other => Err(NoAnswer::from(&other)),
-    }
+    let (connection, status) = connect_with_status(&probe.address, probe.timeout())?;
+    Ok(ProbeReply { connection, status })
 }
 
 // Progress messages.

@@ -68,7 +68,7 @@ fn error_of_append(first_reply: Option<&str>, later_reply: Option<&str>) -> Stri
 fn probed_leader(address: &str) -> ProbeReply<Connection> {
     let Ok(Answer::Status(status)) = Answer::decode(LEADER_STATUS) else { panic!("{LEADER_STATUS}") };
     let connection = Connection::open(address, Duration::from_secs(30)).unwrap();
-    ProbeReply { connection, status: *status, syncing: None }
+    ProbeReply { connection, status: *status }
 }
 
 #[test]

@@ -162,10 +162,7 @@ impl<C> Endpoint<C> {
             self.set_problem(problem.into());
         }
 
-        if let Some(sync_time) = probe_reply.syncing {
-            self.longest_sync = self.longest_sync.max(sync_time);
-        }
-
+        self.longest_sync = self.longest_sync.max(probe_reply.sync_time());
         self.latest_probe = ProbeResult::Succeeded(Box::new(probe_reply));
     }
 
@@ -215,13 +212,12 @@ impl<C> Endpoints<C> {
     }
 
     /// Creates the next probe for the endpoint at `index`, and records it as in flight.
-    pub(super) fn start_probe(&mut self, index: usize, now: Duration, asks_disk: bool) -> Probe {
+    pub(super) fn start_probe(&mut self, index: usize, now: Duration) -> Probe {
         self.last_probe_id += 1;
 
         let endpoint = &mut self.all[index];
         let probe = Probe {
             address: endpoint.address.clone(),
-            asks_disk,
             timeout: endpoint.probe_schedule.next_timeout(),
             started_at: now,
             endpoint: index,

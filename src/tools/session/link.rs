@@ -66,7 +66,7 @@ impl<C> Link<C> {
 
         // The node does not count as healthy if it has a reason for the delay: a long disk sync, or entries that the
         // leader already had at an earlier probe and has still not applied. The request may be among those.
-        let is_in_long_sync = probe_reply.syncing.is_some_and(|sync_time| sync_time >= CHECK_INTERVAL);
+        let is_in_long_sync = probe_reply.sync_time() >= CHECK_INTERVAL;
         let has_backlog = status.leads() && status.applied < self.last_index_when_healthy;
         if is_in_long_sync || has_backlog {
             return;

@@ -34,8 +34,6 @@ pub fn next_attempt_timeout(latency: Duration) -> Duration {
 #[derive(Clone, Debug)]
 pub struct Probe {
     pub address: String,
-    /// Whether to also send a `disk` request, which asks how long the node's current disk sync has been running.
-    pub asks_disk: bool,
     pub(super) timeout: Duration,
     pub(super) started_at: Duration,
     /// The position of the endpoint in the client's list.
@@ -54,8 +52,13 @@ impl Probe {
 pub struct ProbeReply<C> {
     pub connection: C,
     pub status: NodeStatus,
-    /// How long the node's current disk sync has been running. `None` if the probe did not ask.
-    pub syncing: Option<Duration>,
+}
+
+impl<C> ProbeReply<C> {
+    /// Returns how long the node's current disk sync has been running, or zero if the node reports none.
+    pub(super) fn sync_time(&self) -> Duration {
+        self.status.syncing.unwrap_or_default()
+    }
 }
 
 /// The timing of one endpoint's probes.

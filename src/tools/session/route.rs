@@ -139,9 +139,7 @@ impl<C> Route<C> {
         if let Some(endpoint_index) = next_to_probe {
             let due_at = self.probe_due_at(endpoint_index);
             if due_at <= now {
-                // Once the request is delayed, also ask the node whether its disk is slow.
-                let asks_disk = self.waited(now) >= CHECK_INTERVAL;
-                let probe = self.endpoints.start_probe(endpoint_index, now, asks_disk);
+                let probe = self.endpoints.start_probe(endpoint_index, now);
                 return Step::Probe(probe);
             }
             wake_at = wake_at.min(due_at);
@@ -337,7 +335,8 @@ impl<C> Route<C> {
 
     /// Returns whether the latest probe of `candidate` suggests that it would reply sooner than the connected node.
     fn is_better_than_link(&self, link: &Link<C>, candidate: &Endpoint<C>) -> bool {
-        let Some(ProbeReply { status, syncing, .. }) = candidate.probe_reply() else { return false };
+        let Some(probe_reply) = candidate.probe_reply() else { return false };
+        let status = &probe_reply.status;
 
         let can_serve = match self.target {
             Target::AnyNode => !status.has_conflicting_log(),
@@ -346,7 +345,7 @@ impl<C> Route<C> {
             Target::Leader => status.leader.is_some() && status.term >= link.status.term,
             Target::Node(_) | Target::NodeAsLeader(_) => false,
         };
-        let is_syncing = syncing.is_some_and(|sync_time| sync_time > Duration::ZERO);
+        let is_syncing = !probe_reply.sync_time().is_zero();
         can_serve && !candidate.was_slow && !is_syncing
     }
 

@@ -488,3 +488,22 @@ fn frozen_node_does_not_delay_healing_of_other_nodes() {
     run_client(&[&healthy_node.address, &frozen_node.address], &["heal"]);
     assert_eq!(observed_receiver.recv(), Ok(Ok("fault heal".to_string())));
 }
+
+/// The request is then so late that the client looks for a slow disk, which must need no request but `status`.
+#[test]
+fn node_that_answers_only_the_basic_requests_is_selected_after_an_election() {
+    let mut status_count = 0;
+    let node = MockNode::new(move |line| match line.split(' ').next() {
+        Some("status") => {
+            status_count += 1;
+            let candidate = FOLLOWER_STATUS.replace("leader=node_1", "leader=none");
+            reply_line(if status_count < 8 { &candidate } else { LEADER_STATUS })
+        }
+        Some("session") => Reply::Text(SESSION_REPLY.to_string()),
+        Some("append") => reply_line("ok 8@3"),
+        _ => Reply::TextAndClose("error unknown-command\n".to_string()),
+    });
+
+    let output = run_client(&[&node.address], &["append", "grüße"]);
+    assert_eq!(utf8(&output.stdout), "ok 8@3 \"grüße\"\n", "{output:?}");
+}

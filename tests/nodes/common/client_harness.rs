@@ -48,10 +48,9 @@ pub fn reply_line(text: &str) -> Reply {
 
 /// A mock node that records each request line and passes it to a handler.
 ///
-/// The client sends three requests in the background, as often as its timing requires. They must not change the state
+/// The client sends two requests in the background, as often as its timing requires. They must not change the state
 /// of a handler:
 ///
-/// - `disk`, which asks for the duration of the current disk sync, never reaches the handler, and is not recorded.
 /// - `watch`, which the web server repeats, reaches only the handler of [`MockNode::for_watch`].
 /// - `status` is answered by [`MockNode::with_status`]. A handler of [`MockNode::new`] must answer it itself.
 pub struct MockNode {
@@ -119,13 +118,8 @@ impl Drop for MockNode {
 
 fn serve_connection(mut stream: &TcpStream, requests: &Mutex<Vec<String>>, handler: &Mutex<impl FnMut(&str) -> Reply>) {
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
-        let reply = if line == "disk" {
-            reply_line("disk syncing=0.0")
-        } else {
-            requests.lock().unwrap().push(line.clone());
-            let mut handler = handler.lock().unwrap();
-            handler(&line)
-        };
+        requests.lock().unwrap().push(line.clone());
+        let reply = handler.lock().unwrap()(&line);
 
         match reply {
             Reply::Text(text) => {

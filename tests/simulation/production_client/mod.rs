@@ -28,7 +28,6 @@ use crate::settings::cluster::Cluster;
 use crate::types::Term;
 use crate::wire::client::{Answer, Request};
 
-use self::probes::PendingProbe;
 use super::bugs::Mutant;
 use super::checker::CheckResult;
 use super::long_lived::LongRunningCommand;
@@ -137,7 +136,7 @@ pub struct WriteDestination {
 pub struct ProductionClient {
     pub route: Route<Connection>,
     /// The probes in progress, by socket id.
-    probes: BTreeMap<u64, PendingProbe>,
+    probes: BTreeMap<u64, Probe>,
     /// The id of the latest `Wake` event. Scheduling a new one cancels all earlier ones.
     wakeup_id: u64,
     /// The client's process is stopped until this time, as by Ctrl-Z.

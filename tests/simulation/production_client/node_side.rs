@@ -3,7 +3,6 @@
 //! The thread passes most requests to the *raft loop*, the node's main loop. But that loop blocks while it syncs the
 //! disk, and a client must be able to tell a slow node from a frozen one. So the thread answers some requests itself:
 //!
-//! - `Disk`, which asks how long the current sync has taken: always.
 //! - `Status`, and `Session`, which asks for a new session id: once a sync has lasted for [`MAX_SYNC_WAIT`].
 
 use super::{ClientEvent, ProductionClient, SentRequest, Socket};
@@ -28,7 +27,6 @@ impl World {
 
         let reply_to = ReplyTo::ProductionClient { socket, sequence_number };
         let goes_to_raft_loop = match request {
-            Request::Disk => false,
             // These must not get stuck in the inbox behind a long sync, so queue them only if the loop is free now.
             Request::Status | Request::Session => node.paused_until <= self.now && node.is_idle(self.now),
             _ => true,
@@ -51,7 +49,7 @@ impl World {
         Ok(())
     }
 
-    /// Answers a disk, session or status request. Returns `None` if the node is paused, or if its loop has not been
+    /// Answers a session or status request. Returns `None` if the node is paused, or if its loop has not been
     /// blocked long enough for the connection thread to answer instead.
     fn answer_without_raft_loop(&mut self, node_index: usize, request: &Request) -> Option<Answer> {
         let node = &self.nodes[node_index];
@@ -60,10 +58,6 @@ impl World {
         }
 
         let now = to_production_time(self.now);
-        if matches!(request, Request::Disk) {
-            return Some(Answer::Disk { syncing: node.sync.elapsed(now) });
-        }
-
         // This is `None` unless a sync has been running for `MAX_SYNC_WAIT`.
         let status_before_sync = node.sync.status(now)?;
         if matches!(request, Request::Session) {

@@ -1,8 +1,7 @@
 //! Lets a production client find out which node leads, and whether a silent node is alive.
 //!
-//! A *probe* opens a new connection to a node and asks for its status. If the client's request is already late
-//! (`asks_disk`), the probe then also asks how long the node's current disk sync has taken. The production code in
-//! `Route` decides when to probe, and may keep the probe's connection for its requests.
+//! A *probe* opens a new connection to a node and asks for its status. The production code in `Route` decides when to
+//! probe, and may keep the probe's connection for its requests.
 
 use super::{ClientEvent, Connection, SentRequest, Socket, UNNUMBERED};
 use crate::session::endpoints::{Probe, ProbeReply};
@@ -10,13 +9,7 @@ use crate::session::no_answer::{NoAnswer, NoAnswerKind};
 use crate::simulation::checker::{CheckResult, fail};
 use crate::simulation::profile::{between, from_production_time, to_production_time};
 use crate::simulation::world::World;
-use crate::wire::client::{Answer, NodeStatus, Request};
-
-pub(super) struct PendingProbe {
-    probe: Probe,
-    /// The first reply, which is kept until the second one arrives.
-    status: Option<NodeStatus>,
-}
+use crate::wire::client::{Answer, Request};
 
 impl World {
     /// Opens a new connection, and asks for the node's status.
@@ -31,42 +24,26 @@ impl World {
         let delay = between(&mut self.rng, self.profile.production_client_delay);
         self.socket_count += 1;
         let socket = Socket { id: self.socket_count, client: client_index, node, incarnation, delay };
-        self.send_probe_request(socket, Request::Status);
+        let sent = SentRequest { socket, sequence_number: UNNUMBERED, request: Request::Status };
+        self.schedule_client_event(socket.delay, ClientEvent::Request(sent));
 
         // `on_socket_failure` ignores this timeout if the probe has finished by then.
         let timeout = from_production_time(probe.timeout());
         self.schedule_client_event(timeout, ClientEvent::Failed { socket, kind: NoAnswerKind::TimedOut });
-        self.production_clients[client_index].probes.insert(socket.id, PendingProbe { probe, status: None });
-    }
-
-    fn send_probe_request(&mut self, socket: Socket, request: Request) {
-        let sent = SentRequest { socket, sequence_number: UNNUMBERED, request };
-        self.schedule_client_event(socket.delay, ClientEvent::Request(sent));
+        self.production_clients[client_index].probes.insert(socket.id, probe);
     }
 
     pub(super) fn on_probe_reply(&mut self, socket: Socket, mut answers: Vec<Answer>) -> CheckResult {
-        let Some(pending) = self.production_clients[socket.client].probes.get_mut(&socket.id) else { return Ok(()) };
-        let answer = answers.pop();
-        let earlier_status = pending.status.take();
+        if !self.production_clients[socket.client].probes.contains_key(&socket.id) {
+            return Ok(());
+        }
 
-        match (answer, earlier_status) {
-            // The only reply.
-            (Some(Answer::Status(status)), _) if !pending.probe.asks_disk => {
+        match answers.pop() {
+            Some(Answer::Status(status)) => {
                 let connection = Connection::new(socket);
-                self.finish_probe(socket, Ok(ProbeReply { connection, status: *status, syncing: None }))
+                self.finish_probe(socket, Ok(ProbeReply { connection, status: *status }))
             }
-            // The first of two replies.
-            (Some(Answer::Status(status)), _) => {
-                pending.status = Some(*status);
-                self.send_probe_request(socket, Request::Disk);
-                Ok(())
-            }
-            // The second of two replies.
-            (Some(Answer::Disk { syncing }), Some(status)) => {
-                let connection = Connection::new(socket);
-                self.finish_probe(socket, Ok(ProbeReply { connection, status, syncing: Some(syncing) }))
-            }
-            (other, _) => fail("one answer", format!("unexpected reply to a probe: {other:?}")),
+            other => fail("one answer", format!("unexpected reply to a probe: {other:?}")),
         }
     }
 
@@ -76,8 +53,8 @@ impl World {
         result: Result<ProbeReply<Connection>, NoAnswer>,
     ) -> CheckResult {
         let client = &mut self.production_clients[socket.client];
-        let Some(pending) = client.probes.remove(&socket.id) else { return Ok(()) };
-        client.route.on_probe_result(to_production_time(self.now), &pending.probe, result);
+        let Some(probe) = client.probes.remove(&socket.id) else { return Ok(()) };
+        client.route.on_probe_result(to_production_time(self.now), &probe, result);
         self.advance_client(socket.client)
     }
 }

@@ -17,10 +17,9 @@ use crate::wire::client::{Answer, NodeStatus, Request};
 const TICK: Duration = Duration::from_millis(10);
 
 /// The state of the mock node at one of the addresses `a:1`, `a:2`, …
-/// `syncing` is how long its current disk sync has been running.
 #[derive(Clone)]
 enum Node {
-    Up { status: Box<NodeStatus>, syncing: Duration },
+    Up { status: Box<NodeStatus> },
     Frozen,
     Down,
 }
@@ -34,13 +33,14 @@ fn node(node: u64, leader: u64, term: Term) -> Node {
          heard=0.250 size=3 uptime=1.0 syncs=0 sent=0"
     );
     let Ok(Answer::Status(status)) = Answer::decode(&line) else { panic!("{line}") };
-    Node::Up { status, syncing: Duration::ZERO }
+    Node::Up { status }
 }
 
 /// Returns the same node with a slow disk.
 fn slow(node: Node) -> Node {
-    let Node::Up { status, .. } = node else { return node };
-    Node::Up { status, syncing: Duration::from_secs(2) }
+    let Node::Up { mut status } = node else { return node };
+    status.syncing = Some(Duration::from_secs(2));
+    Node::Up { status }
 }
 
 /// A client with one request, and mock nodes that reply only to probes. A connection is represented by its address.
@@ -94,10 +94,7 @@ impl Client {
 
     fn probe(&mut self, probe: Probe) {
         let result = match self.nodes[probe.address[2..].parse::<usize>().unwrap() - 1].clone() {
-            Node::Up { status, syncing } => {
-                let syncing = probe.asks_disk.then_some(syncing);
-                Ok(ProbeReply { connection: probe.address.clone(), status: *status, syncing })
-            }
+            Node::Up { status } => Ok(ProbeReply { connection: probe.address.clone(), status: *status }),
             Node::Frozen => return self.hung_probes.push((self.now, probe)),
             Node::Down => Err(NoAnswerKind::Refused.into()),
         };
@@ -193,8 +190,8 @@ fn a_slow_probe_does_not_delay_the_next_one() {
 fn a_broken_connection_is_replaced_despite_short_disk_syncs() {
     let mut client = Client::for_write([node(1, 1, 1), node(2, 1, 1), node(3, 1, 1)]);
     client.run_until_sent();
-    let Node::Up { syncing, .. } = &mut client.nodes[0] else { unreachable!() };
-    *syncing = Duration::from_millis(300);
+    let Node::Up { status } = &mut client.nodes[0] else { unreachable!() };
+    status.syncing = Some(Duration::from_millis(300));
     assert_eq!(client.run_until_sent(), sent_to("a:1", 3000));
 }
 

@@ -121,9 +121,9 @@ fn stopped_node_of_a_replaced_cluster_is_no_second_cluster() {
         client.route.disconnect(client.now, "closed".into());
 
         if sees_first_election {
-            let Node::Up { mut status, syncing } = node(1, 3, 1) else { unreachable!() };
+            let Node::Up { mut status } = node(1, 3, 1) else { unreachable!() };
             status.leader = None;
-            client.nodes = vec![Node::Up { status, syncing }, Node::Down];
+            client.nodes = vec![Node::Up { status }, Node::Down];
             assert_eq!(client.run_until_sent().0, None);
             client.route.begin(client.now);
         }
