@@ -102,6 +102,8 @@ impl ClusterConnection {
         {
             self.disconnect(NoAnswerKind::Closed.into());
         }
+
+        self.tick();
         if self.route.is_cluster_unconfirmed() {
             self.disconnect(NoAnswerKind::OtherCluster.into());
         }

@@ -32,6 +32,8 @@ pub(super) struct Link<C> {
     pub(super) endpoint_index: usize,
     /// The node's status at connection time, or from the latest probe that found it to be the leader.
     pub(super) status: NodeStatus,
+    /// The time before which the link is not given up merely to confirm its cluster.
+    pub(super) keep_until: Duration,
     /// Whether the last request was a linearizable read.
     pub(super) is_linearizable_read: bool,
     /// Whether part of a reply has arrived.
@@ -44,12 +46,13 @@ pub(super) struct Link<C> {
 
 impl<C> Link<C> {
     /// Reuses the connection of a successful probe.
-    pub(super) fn new(endpoint_index: usize, probe_reply: ProbeReply<C>) -> Link<C> {
+    pub(super) fn new(endpoint_index: usize, probe_reply: ProbeReply<C>, keep_until: Duration) -> Link<C> {
         Link {
             connection: probe_reply.connection,
             endpoint_index,
             last_index_when_healthy: probe_reply.status.last.index,
             status: probe_reply.status,
+            keep_until,
             is_linearizable_read: false,
             is_receiving: false,
             healthy_probes: 0,

@@ -49,6 +49,8 @@ const SELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 /// Replaces [`SELECTION_TIMEOUT`] when the client looks for the node that has applied the most entries. It is longer
 /// because that node may reply last.
 const FRESHEST_SELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+/// The minimum interval between searches that only confirm the cluster, if they have to wait for a silent address.
+const SLOW_CONFIRMATION_INTERVAL: Duration = Duration::from_secs(3);
 /// If this much time passes between two calls of [`Route::tick`], the client must have been suspended, because no step
 /// waits longer than [`CHECK_INTERVAL`].
 const SUSPEND_THRESHOLD: Duration = Duration::from_millis(1500);
@@ -151,10 +153,12 @@ impl<C> Route<C> {
     fn try_connect(&mut self, now: Duration, exchange: &mut impl Exchange) {
         let must_choose = now >= self.selection_deadline();
         let Some(endpoint_index) = self.endpoints.select(self.target, must_choose) else { return };
+        let keep_until = if self.endpoints.all_probed() { now } else { now + SLOW_CONFIRMATION_INTERVAL };
+
         let Some(probe_reply) = self.endpoints.take_probe_reply(endpoint_index) else { return };
         self.endpoints.forget_probes();
 
-        self.link = Some(Link::new(endpoint_index, probe_reply));
+        self.link = Some(Link::new(endpoint_index, probe_reply, keep_until));
         self.quiet_since = now;
         exchange.on_reconnect();
     }
@@ -536,8 +540,15 @@ impl<C> Route<C> {
 
     /// Returns whether the client has chosen the connected node's cluster without replies from a majority of the
     /// addresses. It should then search again before the next request, because more nodes may reply by then.
+    ///
+    /// A search that has waited for a silent address counts as a confirmation for a few seconds. Otherwise each request
+    /// would wait for that address again.
     pub fn is_cluster_unconfirmed(&self) -> bool {
         let Some(link) = &self.link else { return false };
+        if self.last_tick < link.keep_until {
+            return false;
+        }
+
         let cluster = self.endpoints.all[link.endpoint_index].cluster;
         self.target.needs_leader() && cluster.is_some_and(|id| !self.endpoints.has_listed_majority(id))
     }

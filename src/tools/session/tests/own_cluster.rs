@@ -176,3 +176,20 @@ fn local_read_can_reach_either_cluster() {
     let mut client = Client::new("a:3,a:2,a:1", Target::Node(NodeId(3)), read(true), nodes);
     assert_eq!(client.run_until_sent(), sent_to("a:3", 0));
 }
+
+#[test]
+fn silent_address_is_waited_for_only_every_few_seconds() {
+    let search_with = |second_node| {
+        let mut client = Client::new("a:1,a:2", Target::Leader, read(false), [own(1, 1, 1), second_node]);
+        assert_eq!(client.run_until_sent().0.as_deref(), Some("a:1"));
+        client.route.tick(client.now);
+        client
+    };
+    assert!(search_with(Node::Down).route.is_cluster_unconfirmed(), "a refused connection costs no time");
+
+    let mut client = search_with(Node::Frozen);
+    for (seconds, is_unconfirmed) in [(0, false), (2, false), (3, true)] {
+        client.route.tick(client.now + Duration::from_secs(seconds));
+        assert_eq!(client.route.is_cluster_unconfirmed(), is_unconfirmed, "after {seconds} s");
+    }
+}
