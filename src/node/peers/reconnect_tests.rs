@@ -114,6 +114,25 @@ fn peer_that_rejects_every_line_gets_a_long_back_off_that_its_hello_does_not_end
 }
 
 #[test]
+fn long_connection_resets_the_back_off_after_rejected_lines() {
+    // The longest back-off lasts at least half of its limit. A busy machine can take that long too. Then try again.
+    wait_for("a short back-off", || {
+        let peer = MockPeer::start(NO_REPLY_TIMEOUT);
+        for _ in 0..12 {
+            send_error(&mut peer.answer(accept_soon(&peer)), "bad-request");
+        }
+
+        let mut connection = peer.answer(accept_soon(&peer));
+        thread::sleep(MIN_CONNECTION_AGE + Duration::from_millis(100));
+        let failed_at = Instant::now();
+        send_error(&mut connection, "bad-request");
+
+        peer.accept();
+        (failed_at.elapsed() < BAD_REQUEST_BACK_OFF / 2).then_some(())
+    });
+}
+
+#[test]
 fn connections_that_close_quickly_lengthen_the_back_off() {
     let (_, max_delay) = BACK_OFF_RANGE;
 
