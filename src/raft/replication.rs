@@ -146,6 +146,11 @@ impl Raft {
     ///
     /// `token` identifies the request. `apply_committed` returns it with the entry, and the raft loop then responds.
     pub(super) fn propose(&mut self, token: Token, command: Command) {
+        if let Err(why) = command.check() {
+            self.refuse(token, Refusal::InvalidCommand { why });
+            return;
+        }
+
         let id = self.next_entry_id();
         let State::Leader(leader) = &mut self.state else {
             self.redirect_to_leader(token);

@@ -258,6 +258,8 @@ impl<C> Requests<C> {
                 pending.respond_and_log(Answer::error(ErrorCode::Busy, &text), format!("refused: {reason}"))
             }
 
+            Refusal::InvalidCommand { why } => pending.reject(ErrorCode::BadRequest, &why),
+
             // Only a `readmit` can get the last two refusals. There is nothing to readmit if the leader is not ignoring
             // any messages from `node`.
             Refusal::NothingToReadmit { node } => {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::ids::{ClusterId, DiskId, EntryId, NodeId, Session};
-use crate::text::{push_legacy_quoted, push_quoted, quote, quoted_len, str_enum};
+use crate::text::{MAX_NUMBER, push_legacy_quoted, push_quoted, quote, quoted_len, str_enum};
 
 /// The maximum length of an entry's string, in bytes of UTF-8: 64 KiB.
 pub const MAX_TEXT_BYTES: usize = 64 * 1024;
@@ -85,7 +85,54 @@ pub struct DiskRegistration {
     pub disks: BTreeMap<NodeId, DiskId>,
 }
 
+/// Checks the length of the string of an [`Append`](Command::Append).
+pub(crate) fn check_text(text: &str) -> Result<(), String> {
+    let bytes = text.len();
+    if bytes > MAX_TEXT_BYTES {
+        return Err(format!("the text has {bytes} bytes, at most {MAX_TEXT_BYTES} are allowed"));
+    }
+    Ok(())
+}
+
+pub(crate) fn check_key(key: &str) -> Result<(), String> {
+    if key.is_empty() || key.len() > MAX_KEY_BYTES {
+        return Err(format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len()));
+    }
+    Ok(())
+}
+
+fn check_session(session: Option<Session>) -> Result<(), String> {
+    let Some(Session { client, seq }) = session else { return Ok(()) };
+    if seq == 0 || seq > MAX_NUMBER || client.born > MAX_NUMBER {
+        return Err(format!("a session's numbers must be at most {MAX_NUMBER}, and its requests are numbered from 1"));
+    }
+    Ok(())
+}
+
 impl KeyWrite {
+    /// Checks the limits of a write, and that its kind suits its key and values.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        check_key(&self.key)?;
+
+        match self.kind {
+            WriteKind::Put if self.key.as_ref() == LOG_KEY => {
+                return Err(format!("the key {LOG_KEY:?} is append-only; append to it, or use another key"));
+            }
+            WriteKind::Append if self.values.is_empty() => return Err("there is no string to append".to_string()),
+            WriteKind::Put | WriteKind::Append => {}
+        }
+
+        if self.values.len() > MAX_VALUES {
+            return Err(format!("more than {MAX_VALUES} strings in one request"));
+        }
+
+        let bytes = self.bytes();
+        if bytes > MAX_TEXT_BYTES {
+            return Err(format!("key and strings have {bytes} bytes together, at most {MAX_TEXT_BYTES} are allowed"));
+        }
+        Ok(())
+    }
+
     /// Appends the key and the values to `out`, separated by spaces and quoted as in the encoded entry.
     pub fn push_strings(&self, out: &mut String) {
         if self.legacy_quoting {
@@ -118,6 +165,16 @@ impl KeyWrite {
 }
 
 impl Command {
+    /// Fails for a client's command that no node would accept in a message, such as one that is too large. In a
+    /// leader's log, it would block every later entry.
+    pub(crate) fn check(&self) -> Result<(), String> {
+        match self {
+            Command::Append { session, text } => check_session(*session).and(check_text(text)),
+            Command::Write { session, write } => check_session(*session).and(write.check()),
+            Command::Noop | Command::RegisterDisks(_) | Command::Readmit { .. } => Ok(()),
+        }
+    }
+
     /// Returns the approximate size in memory of an entry with this command, in bytes. Only strings count as payload.
     pub fn memory_size(&self) -> usize {
         let payload_bytes = match self {

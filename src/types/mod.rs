@@ -27,6 +27,7 @@ pub use command::{
     Command, DiskRegistration, Entry, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, VALUE_BYTES,
     WriteKind,
 };
+pub(crate) use command::{check_key, check_text};
 pub use identity::{Disk, Distrust, Hello, Identity};
 pub use ids::{ClientId, ClusterId, DiskId, EntryId, Index, MAX_CLUSTER_SIZE, NodeId, Session, Term, Token, majority};
 pub use record::{Persistent, Record, SnapshotMeta};

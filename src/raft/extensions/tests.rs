@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use super::missing_entry::MAX_TERM_LAG;
 use crate::event::EventKind;
-use crate::raft::ready::{Effect, Input, LocalReadError};
+use crate::raft::ready::{Effect, Input, LocalReadError, Refusal};
 use crate::raft::rules::{Paper, Rules};
 use crate::raft::{Config, Raft};
 use crate::trust::TrustRules;
 use crate::types::message::{Body, Conflict, Message};
 use crate::types::{
-    ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, Identity, MAX_NUMBER, NodeId, Persistent, Role,
-    SnapshotMeta, Term,
+    ClientId, ClusterId, Command, Disk, DiskId, Entry, EntryId, Hello, Identity, KeyWrite, MAX_KEY_BYTES, MAX_NUMBER,
+    MAX_TEXT_BYTES, MAX_VALUES, NodeId, Persistent, Role, Session, SnapshotMeta, Term, WriteKind,
 };
 
 const PEER: NodeId = NodeId(2);
@@ -63,6 +63,7 @@ struct Output {
     sent_to_peer: Vec<Body>,
     errors: Vec<String>,
     stores_chunk: bool,
+    refusals: Vec<Refusal>,
 }
 
 fn step(raft: &mut Raft, input: Input) -> Output {
@@ -72,6 +73,7 @@ fn step(raft: &mut Raft, input: Input) -> Output {
     for effect in unsynced.after_sync() {
         match effect {
             Effect::Send(to, message) => messages.push((to, message)),
+            Effect::Refuse(_, refusal) => output.refusals.push(refusal),
             Effect::StoreChunk(_) => output.stores_chunk = true,
             Effect::Log(event) => {
                 if let EventKind::Error { text } = event.kind {
@@ -432,4 +434,38 @@ fn refusal_of_a_follower_stops_reads_only_while_there_is_no_leader() {
 
     step(&mut raft, from_peer(2, heartbeat(EntryId::ZERO, 0)));
     assert_eq!(raft.local_read_error(), None);
+}
+
+#[test]
+fn command_that_no_peer_would_accept_is_refused() {
+    let append = |bytes, session| Command::Append { session, text: "x".repeat(bytes).into() };
+    let write = |kind, key: &str, count, bytes| {
+        let values = vec!["x".repeat(bytes).into(); count];
+        let write = KeyWrite { kind, key: key.into(), values, legacy_quoting: false };
+        Command::Write { session: None, write: write.into() }
+    };
+    let put = |key: &str, count, bytes| write(WriteKind::Put, key, count, bytes);
+    let numbered = |seq| Some(Session { client: ClientId { born: 1, nonce: 1 }, seq });
+
+    let mut raft = start_with_two_entries();
+    step(&mut raft, Input::ElectionTimeout);
+    step(&mut raft, from_peer(2, Body::RequestVoteReply { granted: true }));
+
+    for (invalid, valid, reason) in [
+        (append(MAX_TEXT_BYTES + 1, None), append(MAX_TEXT_BYTES, None), "the text has 65537 bytes"),
+        (put("ä", 1, MAX_TEXT_BYTES - 1), put("ä", 1, MAX_TEXT_BYTES - 2), "65537 bytes together"),
+        (put("a", MAX_VALUES + 1, 1), put("a", MAX_VALUES, 1), "more than 1024 strings"),
+        (put(&"k".repeat(MAX_KEY_BYTES + 1), 1, 1), put(&"k".repeat(MAX_KEY_BYTES), 1, 1), "got 257"),
+        (put("", 1, 1), put("k", 1, 1), "got 0"),
+        (put("log", 1, 1), write(WriteKind::Append, "log", 1, 1), "append-only"),
+        (write(WriteKind::Append, "a", 0, 0), put("a", 0, 0), "no string"),
+        (append(1, numbered(0)), append(1, numbered(1)), "numbered from 1"),
+    ] {
+        let last_index = raft.log().last().index;
+        let refusals = step(&mut raft, Input::Propose { token: 1, command: invalid }).refusals;
+        assert!(matches!(&refusals[..], [Refusal::InvalidCommand { why }] if why.contains(reason)), "{refusals:?}");
+
+        assert_eq!(step(&mut raft, Input::Propose { token: 2, command: valid }).refusals, []);
+        assert_eq!(raft.log().last().index, last_index + 1, "{reason}");
+    }
 }
