@@ -69,9 +69,9 @@ pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<Output
     let warm_up = if arguments.has("--count") { Duration::ZERO } else { WARM_UP };
 
     let client_count = arguments.number("--clients", 1, MAX_CLIENTS)?.unwrap_or(DEFAULT_CLIENTS);
+    let size = arguments.number("--size", 1, MAX_TEXT_BYTES as u64)?.unwrap_or(DEFAULT_VALUE_BYTES);
     // The key and the value together must fit in the 64 KiB limit of an entry.
-    let size_limit = MAX_TEXT_BYTES - key.unwrap_or("").len();
-    let value_bytes = arguments.number("--size", 1, size_limit as u64)?.unwrap_or(DEFAULT_VALUE_BYTES);
+    let value_bytes = (size as usize).min(MAX_TEXT_BYTES - key.unwrap_or("").len());
     let pipeline = arguments.number("--pipeline", 1, MAX_PIPELINE)?.unwrap_or(DEFAULT_PIPELINE);
 
     let settings = Settings {
@@ -79,7 +79,7 @@ pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<Output
         warm_up,
         seconds,
         max_operations,
-        value_bytes: value_bytes as usize,
+        value_bytes,
         pipeline: pipeline as usize,
         read_percent,
         key: key.map(Arc::from),
@@ -98,16 +98,16 @@ fn parse_read_percent(arguments: &Arguments) -> Result<u64, Failure> {
 
 /// Returns the key to read and write, or `None` if the benchmark appends to the log.
 fn parse_key(arguments: &Arguments, read_percent: u64) -> Result<Option<&str>, Failure> {
-    let key = match arguments.value("--key") {
-        Some(key) => key,
-        None if read_percent > 0 => DEFAULT_KEY,
-        None => return Ok(None),
-    };
-
-    // `LOG_KEY` is another name for the log, which is append-only.
-    if key.is_empty() || key.len() > MAX_KEY_BYTES || key == LOG_KEY {
-        let message = format!("--key: expected a key of 1 to {MAX_KEY_BYTES} bytes other than {LOG_KEY}");
-        return Err(Failure::Usage(message));
+    let key = arguments.value("--key").unwrap_or(DEFAULT_KEY);
+    if key.is_empty() || key.len() > MAX_KEY_BYTES {
+        return Err(Failure::Usage(format!("--key: expected a key of 1 to {MAX_KEY_BYTES} bytes")));
     }
-    Ok(Some(key))
+
+    if key != LOG_KEY {
+        return Ok(Some(key));
+    }
+    if read_percent > 0 {
+        return Err(Failure::Usage(format!("--reads needs a key other than {LOG_KEY}, which only grows")));
+    }
+    Ok(None)
 }

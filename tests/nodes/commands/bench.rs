@@ -22,7 +22,7 @@ fn utf8(bytes: &[u8]) -> &str {
 fn bench_counts_writes_and_records_history() {
     let (cluster, dir) = (TestCluster::start_with_fixed_leader(3, &[]), TempDir::new());
     let arguments = ["--clients", "4", "--count", "400", "--pipeline", "8", "--seconds", "60", "--size", "100"];
-    let output = run_bench(&cluster.peer_list(), &arguments);
+    let output = run_bench(&cluster.peer_list(), &[&arguments[..], &["--key", "log"]].concat());
     let (stdout, stderr) = (utf8(&output.stdout), utf8(&output.stderr));
     assert!(
         stderr.starts_with("Appending strings of 100 bytes to the log with 4 clients, for 60 s or 400 operations."),
@@ -57,6 +57,17 @@ fn bench_counts_writes_and_records_history() {
 }
 
 #[test]
+fn bench_leaves_the_log_alone_by_default() {
+    let cluster = TestCluster::start(1);
+    cluster.append("grüße");
+
+    let output = run_bench(&cluster.peer_list(), &["--count=5", "--size=65536", "--seconds=60"]);
+    assert!(utf8(&output.stderr).starts_with("Putting strings of 65531 bytes under the key \"bench\""), "{output:?}");
+    assert!(utf8(&output.stdout).starts_with("writes          5  "), "{output:?}");
+    assert_eq!(cluster.wait_for_equal_logs().len(), 1);
+}
+
+#[test]
 fn bench_does_not_measure_the_first_election() {
     let timers = [("ELECTION_TIMEOUT_MS", "4500-5500"), ("HEARTBEAT_INTERVAL_MS", "100")];
     let mut cluster = TestCluster::new_stopped(1, &timers);
@@ -88,7 +99,7 @@ fn bench_notes_a_debug_build_on_standard_error() {
 
 #[test]
 fn bench_rejects_invalid_arguments() {
-    for invalid_arguments in [["--reads", "101"], ["--clients", "0"], ["--size", "65537"], ["--key", "log"]] {
+    for invalid_arguments in [["--reads", "101"], ["--clients", "0"], ["--size", "65537"], ["--key=log", "--reads=1"]] {
         assert_eq!(run_bench("127.0.0.1:1", &invalid_arguments).status.code(), Some(2), "{invalid_arguments:?}");
     }
 }

@@ -315,8 +315,14 @@ fn quit_command_flushes_buffered_log_lines() {
         client_command(&["cluster", "1", &format!("--base-port={port}"), "--election-timeout-ms=300-600"]);
     command.arg("--heartbeat-interval-ms=100").current_dir(dir.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut cluster = command.spawn().unwrap();
-    let mut bench =
-        client_command(&["bench", "--clients=1", "--pipeline=500", "--seconds=60", &format!("--count={STRING_COUNT}")]);
+    let mut bench = client_command(&[
+        "bench",
+        "--key=log",
+        "--clients=1",
+        "--pipeline=500",
+        "--seconds=60",
+        &format!("--count={STRING_COUNT}"),
+    ]);
     let bench = bench.env("CLUSTER", format!("127.0.0.1:{port}")).output();
     cluster.stdin.as_mut().unwrap().write_all(b"quit\nstart 1\n").unwrap();
     let output = cluster.wait_with_output().unwrap();

@@ -38,7 +38,7 @@ fn concurrent_appends_share_syncs_and_messages() {
 
     // The clients run in another process, so that their connections do not count towards the tests' limit on open
     // files. Each client has one request in flight, so a batch can only combine requests of different clients.
-    let workload = ["bench", "--clients=64", "--pipeline=1", "--size=27", &format!("--count={APPENDS}")];
+    let workload = ["bench", "--key=log", "--clients=64", "--pipeline=1", "--size=27", &format!("--count={APPENDS}")];
     let time_limits = ["--seconds=600", "--timeout=180"];
     let output = run_client(&[&cluster.peer_list()], &[&workload[..], &time_limits].concat());
     assert!(output.status.success(), "{output:?}");
