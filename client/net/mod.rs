@@ -13,6 +13,7 @@ pub mod explain;
 pub mod faults;
 mod local_copy;
 pub mod pagination;
+pub mod resume_token;
 pub mod status;
 mod stream;
 #[cfg(test)]

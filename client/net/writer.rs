@@ -8,7 +8,6 @@
 //! A session can outlive the command that opened it. If `client append -` is interrupted, the user can run it again
 //! with the same input and `--resume`. It then continues in the same session, so nothing is written twice.
 
-use std::fmt;
 use std::time::Instant;
 
 use raft_lab::session::change::Change;
@@ -16,13 +15,13 @@ use raft_lab::session::changes::{Changes, CommittedChange, Outcome};
 use raft_lab::session::endpoints::Target;
 use raft_lab::session::exchange::Exchange;
 use raft_lab::session::idempotent::IdempotentRequest;
-use raft_lab::text::{MAX_NUMBER, number};
-use raft_lab::types::field::parse_client_id;
-use raft_lab::types::{ClientId, EntryId, Index, Session};
+use raft_lab::text::MAX_NUMBER;
+use raft_lab::types::{ClientId, EntryId, Session};
 use raft_lab::wire::client::{Answer, ErrorCode};
 
 use crate::net::cluster_connection::ClusterConnection;
 use crate::net::faults::selected_node;
+use crate::net::resume_token::ResumeToken;
 use crate::net::write_errors;
 use crate::terminal::options::{Arguments, Options};
 use crate::terminal::output::Failure;
@@ -129,7 +128,9 @@ impl Writer {
         match outcome {
             Outcome::SessionOpened(session) => {
                 if let Some(callback) = self.on_session_opened {
-                    callback(ResumeToken { session, earlier_changes: self.committed_count });
+                    let token = ResumeToken::new(session, self.committed_count);
+                    self.changes.rename_new_session(token.session());
+                    callback(token);
                 }
                 Ok(())
             }
@@ -153,7 +154,7 @@ impl Writer {
     /// Resumes the session of an interrupted command. If that command has used several sessions, this is its last one,
     /// and the token has the number of changes in the earlier ones.
     pub fn resume(&mut self, token: ResumeToken) -> Result<ResumePoint, Failure> {
-        let Some(next_seq) = self.query_next_seq(token.session)? else {
+        let Some(next_seq) = self.query_next_seq(token.session())? else {
             let log_command = self.connection.options.client_command("log");
             let problem = format!(
                 "--resume {token}: the session has expired, or belongs to another cluster; nothing was appended"
@@ -164,10 +165,10 @@ impl Writer {
         // Sequence numbers start at 1.
         let committed_in_session = next_seq.saturating_sub(1);
 
-        let session = Session { client: token.session, seq: next_seq };
+        let session = Session { client: token.session(), seq: next_seq };
         let (changes, skipped_in_session) = Changes::resume_with_replay(session);
-        let skipped = token.earlier_changes + skipped_in_session;
-        let committed = token.earlier_changes + committed_in_session;
+        let skipped = token.earlier_changes() + skipped_in_session;
+        let committed = token.earlier_changes() + committed_in_session;
 
         self.changes = changes;
         // A change that is pushed again is counted when its reply arrives.
@@ -223,42 +224,6 @@ impl Writer {
 
 fn is_session_error(answer: &Answer) -> bool {
     matches!(answer, Answer::Error { code: ErrorCode::SessionGap { .. } | ErrorCode::SessionExpired, .. })
-}
-
-/// The value of `--resume`, which identifies an interrupted command by its session id, such as `17-9f3a01c2d4e5f607`. A
-/// suffix such as `+912` means that the command committed 912 changes in earlier sessions.
-#[derive(Clone, Copy)]
-pub struct ResumeToken {
-    session: ClientId,
-    pub earlier_changes: u64,
-}
-
-impl ResumeToken {
-    pub fn parse(text: &str) -> Option<ResumeToken> {
-        let (session, earlier_changes) = text.split_once('+').unwrap_or((text, "0"));
-        Some(ResumeToken { session: parse_client_id(session)?, earlier_changes: number(earlier_changes)? })
-    }
-
-    /// Returns a lower bound on the log index of the interrupted command's first change.
-    pub fn min_log_index(self) -> Index {
-        if self.earlier_changes > 0 {
-            // The first change was in an earlier session, so it can be anywhere in the log.
-            return 1;
-        }
-
-        // `born` is an index that was already committed when the session was opened.
-        self.session.born + 1
-    }
-}
-
-impl fmt::Display for ResumeToken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.session)?;
-        if self.earlier_changes > 0 {
-            write!(f, "+{}", self.earlier_changes)?;
-        }
-        Ok(())
-    }
 }
 
 /// Formats one line per change, such as `ok 2@1 "SET 5"`, where `2@1` is the entry's index and term.

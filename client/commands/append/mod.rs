@@ -19,7 +19,8 @@ use raft_lab::session::change::Change;
 use raft_lab::stdio;
 use raft_lab::types::WriteKind;
 
-use crate::net::writer::{ResumeToken, Writer};
+use crate::net::resume_token::{ResumeToken, TokenError};
+use crate::net::writer::Writer;
 use crate::terminal::options::{Action, Arguments, Command, Options, reject_option_like_words};
 use crate::terminal::output::{Failure, ProgressLine, print_stderr};
 use input::{InputChange, LineFormat, build_append_change, spawn_input_reader};
@@ -145,9 +146,13 @@ fn parse_resume_option(arguments: &Arguments) -> Result<Option<ResumeToken>, Fai
     let Some(value) = arguments.value("--resume") else { return Ok(None) };
 
     match ResumeToken::parse(value) {
-        Some(token) => Ok(Some(token)),
-        None => Err(Failure::Usage(format!(
+        Ok(token) => Ok(Some(token)),
+        Err(TokenError::Malformed) => Err(Failure::Usage(format!(
             "--resume: expected the session that append - printed, like 17-9f3a01c2d4e5f607, got {value:?}"
+        ))),
+        Err(TokenError::Mistyped) => Err(Failure::Usage(format!(
+            "--resume: {value} is mistyped, or from a client older than 0.18.0; nothing was appended. Copy the session \
+             exactly as append - printed it, including any +N"
         ))),
     }
 }

@@ -26,7 +26,8 @@ use raft_lab::types::Index;
 use super::compare::{Comparison, StoredData, text_of};
 use super::input::{ChangeReceiver, InputChange};
 use super::refusals::RefusalReporter;
-use crate::net::writer::{ResumePoint, ResumeToken, Writer};
+use crate::net::resume_token::ResumeToken;
+use crate::net::writer::{ResumePoint, Writer};
 use crate::terminal::output::{Failure, print_stderr};
 
 pub struct ResumeChecker {
@@ -69,7 +70,6 @@ impl ResumeChecker {
             }
         }
 
-        warn_if_session_is_empty(token, old_line_count);
         Ok(ResumeChecker { stored_data, old_line_count, checked_line_count: skipped_line_count, has_warned: false })
     }
 
@@ -159,18 +159,6 @@ fn find_skipped_line(
         return Err(input_mismatch_error(&difference));
     };
     Ok(index)
-}
-
-/// An empty session may mean that the user has mistyped its ID. A node cannot reject such an ID, because it learns of a
-/// session only from the session's first write.
-fn warn_if_session_is_empty(token: ResumeToken, old_line_count: u64) {
-    // `earlier_changes` is the N of `SESSION+N`: the number of lines that earlier sessions have appended.
-    if old_line_count == token.earlier_changes {
-        let first_new_line = old_line_count + 1;
-        print_stderr(format!(
-            "client: session {token} has committed nothing; appending starts at line {first_new_line}\n"
-        ));
-    }
 }
 
 fn wait_for_all_commits(writer: &mut Writer, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {

@@ -116,6 +116,13 @@ impl Changes {
         Changes { are_independent: true, ..Changes::default() }
     }
 
+    /// Changes the id of the session. Call it only directly after [`Outcome::SessionOpened`], when no change has used
+    /// the session yet.
+    #[doc(hidden)]
+    pub fn rename_new_session(&mut self, client: ClientId) {
+        self.session = Some(Session { client, seq: FIRST_SEQ });
+    }
+
     /// Queues a change. The caller must keep at most [`WINDOW`] changes pending.
     pub fn push(&mut self, change: Change) {
         let live_copies = if self.earlier_process_may_have_sent_next() { 1 } else { 0 };

@@ -154,7 +154,9 @@ fn resume_detects_late_write_of_interrupted_command() {
     let mut resumed = spawn_append(&cluster, &["--resume", &session], "first\n");
     BufReader::new(resumed.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
     // Imitate a delayed request of the interrupted command. It commits a different line 2 in the same session.
-    cluster.request(1, &format!("append {session} 2 \"pay 60\"\n")).unwrap();
+    let (born, digits) = session.split_once('-').unwrap();
+    let id_without_checksum = format!("{born}-0000{}", &digits[4..]);
+    cluster.request(1, &format!("append {id_without_checksum} 2 \"pay 60\"\n")).unwrap();
     resumed.stdin.as_mut().unwrap().write_all(b"pay 6000\n").unwrap();
     let output = resumed.wait_with_output().unwrap();
     assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{output:?}");
@@ -162,18 +164,19 @@ fn resume_detects_late_write_of_interrupted_command() {
 }
 
 #[test]
-fn resume_reports_session_that_has_committed_nothing() {
-    let (cluster, input) = (TestCluster::start(1), numbered_lines(3));
-    let session = append_in_new_session(&cluster, &[], &input);
-    let output = run_resume(&cluster, &session, &[], &input);
-    assert!(output.status.success() && !utf8(&output.stderr).contains("committed nothing"), "{output:?}");
-    let index = session.split_once('-').unwrap().0;
-    for (mistyped, line) in [(format!("{index}-00000000000000aa"), 1), (format!("{index}-00000000000000bb+2"), 3)] {
-        let output = run_resume(&cluster, &mistyped, &[], &input);
-        let warning = format!("client: session {mistyped} has committed nothing; appending starts at line {line}\n");
-        assert!(output.status.success() && utf8(&output.stderr).contains(&warning), "{output:?}");
-        assert!(utf8(&output.stdout).lines().next().unwrap().ends_with(&format!("\"row {line}\"")), "{output:?}");
+fn mistyped_session_appends_nothing() {
+    let cluster = TestCluster::start(1);
+    let session = append_in_new_session(&cluster, &[], &numbered_lines(3));
+
+    let (start, last_digit) = session.split_at(session.len() - 1);
+    let wrong_digit = format!("{start}{}", if last_digit == "0" { 1 } else { 0 });
+    for mistyped in [wrong_digit, format!("{session}+2")] {
+        let output = run_resume(&cluster, &mistyped, &[], "");
+        assert!(output.status.code() == Some(2) && utf8(&output.stderr).contains(" is mistyped"), "{output:?}");
     }
+
+    assert!(run_resume(&cluster, &session, &[], &numbered_lines(4)).status.success());
+    assert_eq!(cluster.wait_for_equal_logs().len(), 4);
 }
 
 #[test]
