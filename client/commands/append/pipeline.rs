@@ -40,7 +40,7 @@ pub fn write_pipelined(
     let mut printer = CommitPrinter { progress, committed_count: 0, output_error: None, unprinted: Vec::new() };
     let write_result = write_until_done(&mut writer, changes, &mut resume_checker, refusals, &mut printer);
 
-    if write_result.is_ok() && printer.committed_count == 0 {
+    if write_result.is_ok() && printer.committed_count == 0 && resume_checker.is_none() {
         print_stderr(
             "client: nothing was appended: standard input had no lines to append\n\
              help: if you use docker exec or docker run, add -i. Without it, Docker gives the client no input\n",

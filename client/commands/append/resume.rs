@@ -10,7 +10,8 @@
 //!
 //! 1. Lines 1 to 936 are *skipped*: they are not sent again. Without `--key`, the log must contain them, in order.
 //! 2. Lines 937 to 1000, the last 64 old lines, are sent again as retries, and must match their entries. If they do
-//!    not, the command fails before it appends anything. If a key's list may have changed since, it only warns.
+//!    not, the command fails before it appends anything. If a key's list may have changed since, they
+//!    cannot be compared, and get no `ok`, like the skipped lines.
 //! 3. Lines 1001 and later are new. They are checked too, which makes a resumed command slower. The interrupted command
 //!    may still be running, and may have used their sequence numbers for other text.
 //!
@@ -36,8 +37,6 @@ pub struct ResumeChecker {
     old_line_count: u64,
     /// The number of input lines checked, skipped or refused so far.
     checked_line_count: u64,
-    /// True once the user has been warned that some lines cannot be compared.
-    has_warned: bool,
 }
 
 impl ResumeChecker {
@@ -70,7 +69,7 @@ impl ResumeChecker {
             }
         }
 
-        Ok(ResumeChecker { stored_data, old_line_count, checked_line_count: skipped_line_count, has_warned: false })
+        Ok(ResumeChecker { stored_data, old_line_count, checked_line_count: skipped_line_count })
     }
 
     /// Returns true until all old lines are checked. The caller must not send a new line while this is true.
@@ -79,7 +78,7 @@ impl ResumeChecker {
     }
 
     /// Waits for the replies to all pending changes, and compares the changes with the stored data. Adds them to
-    /// `committed` unless the comparison fails.
+    /// `committed`, unless they differ, or are old lines that cannot be compared.
     pub fn wait_for_checked_commits(
         &mut self,
         writer: &mut Writer,
@@ -91,10 +90,18 @@ impl ResumeChecker {
         // Even if the wait fails, the changes that were answered until then must be checked.
         let mut answered = Vec::new();
         let wait_result = wait_for_all_commits(writer, &mut answered);
+        let answered_count = answered.len() as u64;
 
         match self.stored_data.compare(&answered, self.checked_line_count) {
-            Ok(Comparison::Equal) => {}
-            Ok(Comparison::Unknown) => self.warn_once_about_incomparable_lines(),
+            // The nodes have answered for the interrupted command's text, which may differ from this one.
+            Ok(Comparison::Unknown) if self.has_unchecked_old_lines() => {
+                let last_line_number = self.checked_line_count + answered_count;
+                print_stderr(format_args!(
+                    "client: skipping the lines {first_line_number} to {last_line_number}, which are already appended. \
+                     They cannot be compared with the input, because of later writes\n"
+                ));
+            }
+            Ok(Comparison::Equal | Comparison::Unknown) => committed.extend(answered),
             Ok(Comparison::Different { offset, stored_description }) => {
                 let line_number = first_line_number + offset as u64;
                 let difference = describe_difference(line_number, &answered[offset].change, &stored_description);
@@ -113,25 +120,11 @@ impl ResumeChecker {
             }
         }
 
-        self.checked_line_count += answered.len() as u64;
+        self.checked_line_count += answered_count;
         if matches!(wait_result, Err(Failure::WriteRejected(_))) {
             self.checked_line_count += 1;
         }
-        committed.extend(answered);
         wait_result
-    }
-
-    fn warn_once_about_incomparable_lines(&mut self) {
-        if self.has_warned {
-            return;
-        }
-
-        self.has_warned = true;
-        print_stderr(
-            "client: some lines cannot be compared with what the cluster has stored, because later writes may have \
-             changed it. The client prints ok for these lines without checking them\n\
-             help: make sure that the input and --key are the same as for the interrupted command\n",
-        );
     }
 }
 

@@ -138,13 +138,28 @@ fn resume_succeeds_despite_writes_of_other_clients() {
         assert!(cluster.request(1, &format!("{other_command} \"{key}\" \"x\" \"y\"\n")).unwrap()[0].starts_with("ok "));
         // Resume three times, with a growing input. The other client's write comes after the replayed lines the first
         // time, among them the second time, and before them the third time. In a list, that write prevents the
-        // comparison in the first two cases, so the client must warn.
+        // comparison in the first two cases, so the client must say that it skips those lines.
         for (count, warning_count) in [(20, warning_count), (100, warning_count), (101, 0)] {
             let output = run_resume(&cluster, &session, &["--key", key], &numbered_lines(count));
             assert!(output.status.success() && utf8(&output.stdout).ends_with(&format!(" \"row {count}\"\n")));
             assert_eq!(utf8(&output.stderr).matches("cannot be compared").count(), warning_count, "{output:?}");
         }
     }
+}
+
+#[test]
+fn old_line_that_cannot_be_compared_gets_no_ok() {
+    let (cluster, key_flags) = (TestCluster::start(1), ["--key", "a"]);
+    let session = append_in_new_session(&cluster, &key_flags, "eins\nzwei\n");
+    assert!(cluster.request(1, "append-to \"a\" \"x\"").unwrap()[0].starts_with("ok "));
+
+    let output = run_resume(&cluster, &session, &key_flags, "one\ntwo\n");
+    assert!(output.status.success() && output.stdout.is_empty(), "{output:?}");
+    assert!(!utf8(&output.stderr).contains("no lines"), "{output:?}");
+
+    let output = run_resume(&cluster, &session, &key_flags, "one\ntwo\nfünf\n");
+    let lines: Vec<&str> = utf8(&output.stdout).lines().collect();
+    assert!(matches!(lines[..], [line] if line.starts_with("ok ") && line.ends_with("\"fünf\"")), "{output:?}");
 }
 
 #[test]
