@@ -3,7 +3,9 @@
 //! regular host.
 
 use std::env;
+use std::fs;
 use std::io::{self, ErrorKind};
+use std::path::Path;
 
 /// The default hint for mounting the user's files. It suggests `docker compose run` rather than `docker run`, because
 /// only the former joins the cluster's network, which some commands need.
@@ -16,6 +18,11 @@ const USER_HINT: &str = "On Linux, add -u \"$(id -u)\" after run --rm. With root
 /// Returns true inside this project's Docker images. `Dockerfile` and `client/exam/Dockerfile` set `RAFT_LAB_IMAGE`.
 pub fn in_project_container() -> bool {
     env::var_os("RAFT_LAB_IMAGE").is_some()
+}
+
+/// Returns true if Docker has been run without `-i`. It then connects standard input to /dev/null.
+pub fn lacks_standard_input() -> bool {
+    in_project_container() && fs::read_link("/proc/self/fd/0").is_ok_and(|target| target == Path::new("/dev/null"))
 }
 
 /// Formats the error for a user-specified file or directory that cannot be opened. In a container, adds a hint.

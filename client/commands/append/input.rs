@@ -15,7 +15,7 @@ use raft_lab::text::{Word, quote_excerpt, unquote};
 use raft_lab::types::{EntryId, MAX_TEXT_BYTES, WriteKind};
 
 use crate::os::thread::start_thread;
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::output::Failure;
 
 /// How many changes are read ahead. [`WINDOW`] is the number of requests that may be in flight at once.
 const READ_AHEAD_CHANGES: usize = 4 * WINDOW;
@@ -24,6 +24,8 @@ const READ_AHEAD_CHANGES: usize = 4 * WINDOW;
 const MAX_QUOTED_LINE_BYTES: usize = 64 + 6 * MAX_TEXT_BYTES;
 /// Some Windows programs write this at the start of a file.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+const BARE_CR_ERROR: &str = "found a carriage return (CR), but only LF or CRLF ends a line. Convert the line endings, or \
+                             to keep the CR in its string, write it as \\r in the format of --quoted";
 
 /// Yields the changes to send, in input order. An invalid line yields an error, and nothing follows it.
 pub type ChangeReceiver = Receiver<Result<InputChange, InputError>>;
@@ -90,7 +92,7 @@ fn convert_lines(
     let max_text_bytes = MAX_TEXT_BYTES - key.unwrap_or("").len();
     // Convert the input to UTF-8 if it starts with a UTF-16 byte order mark.
     let input = in_utf8(input);
-    let mut reader = TextReader { input, format, max_text_bytes, line_number: 0, has_warned_about_cr: false };
+    let mut reader = TextReader { input, format, max_text_bytes, line_number: 0 };
 
     loop {
         let change = match reader.read_text() {
@@ -125,7 +127,6 @@ struct TextReader<R> {
     max_text_bytes: usize,
     /// The number of the line that was read last. The first line has number 1.
     line_number: u64,
-    has_warned_about_cr: bool,
 }
 
 impl<R: BufRead> TextReader<R> {
@@ -179,26 +180,16 @@ impl<R: BufRead> TextReader<R> {
         }
 
         remove_line_ending(&mut bytes);
-        self.warn_once_about_cr(&bytes);
+        // A file with CR line endings would otherwise become one string.
+        if self.format == LineFormat::Plain && bytes.contains(&b'\r') {
+            return Err(BARE_CR_ERROR.to_string());
+        }
         if bytes.len() > max_bytes {
             return Err(format!("expected at most {max_bytes} bytes, got more"));
         }
 
         let line = String::from_utf8(bytes).map_err(|_| "expected UTF-8")?;
         Ok(Some(line))
-    }
-
-    /// A file with CR line endings is read as one line, which its author probably does not expect.
-    fn warn_once_about_cr(&mut self, line: &[u8]) {
-        if self.has_warned_about_cr || !line.contains(&b'\r') {
-            return;
-        }
-
-        self.has_warned_about_cr = true;
-        let number = self.line_number;
-        print_stderr(format_args!(
-            "client: line {number} contains a carriage return (CR); only LF or CRLF ends a line\n"
-        ));
     }
 }
 

@@ -21,6 +21,7 @@ use raft_lab::types::WriteKind;
 
 use crate::net::resume_token::{ResumeToken, TokenError};
 use crate::net::writer::Writer;
+use crate::terminal::container;
 use crate::terminal::options::{Action, Arguments, Command, Options, reject_option_like_words};
 use crate::terminal::output::{Failure, ProgressLine, print_stderr};
 use input::{InputChange, LineFormat, build_append_change, spawn_input_reader};
@@ -129,6 +130,12 @@ fn append_stdin_lines(mut writer: Writer, arguments: &Arguments) -> Result<(), F
     dummy_change.check().map_err(Failure::Usage)?;
 
     let resume_token = parse_resume_option(arguments)?;
+    if container::lacks_standard_input() {
+        let help =
+            "help: add -i, as in `docker exec -i lab client append -`. Without it, Docker gives the client no input";
+        return Err(Failure::Failed(format!("nothing was appended: standard input is /dev/null\n{help}")));
+    }
+
     writer.on_session_opened = Some(print_resume_hint);
 
     let changes = spawn_input_reader(stdio::stdin, line_format(arguments), key)?;

@@ -41,10 +41,7 @@ pub fn write_pipelined(
     let write_result = write_until_done(&mut writer, changes, &mut resume_checker, refusals, &mut printer);
 
     if write_result.is_ok() && printer.committed_count == 0 && resume_checker.is_none() {
-        print_stderr(
-            "client: nothing was appended: standard input had no lines to append\n\
-             help: if you use docker exec or docker run, add -i. Without it, Docker gives the client no input\n",
-        );
+        print_stderr("client: nothing was appended: standard input had no lines to append\n");
     }
     let seconds = started_at.elapsed().as_secs_f64();
     printer.progress.finish(format_args!("{} appended in {seconds:.1} s", printer.committed_count));

@@ -237,12 +237,37 @@ fn each_sent_line_is_accounted_for_at_limit_of_list() {
 }
 
 #[test]
-fn carriage_return_stays_in_its_string_with_one_warning() {
+fn carriage_return_needs_quotes() {
     let cluster = TestCluster::start(1);
-    let output = spawn_append(&cluster, &[], "ä\r\nb\rc\nd\re\r").wait_with_output().unwrap();
+    let output = spawn_append(&cluster, &[], "ä\r\nb\rc\nd\n").wait_with_output().unwrap();
+    let stderr = utf8(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(stderr.contains("line 2: found a carriage return") && stderr.contains("--quoted"), "{stderr}");
+    assert_eq!(cluster.wait_for_equal_logs().len(), 1);
 
-    assert_eq!(cluster.wait_for_equal_logs().len(), 3);
-    assert!(output.status.success() && utf8(&output.stdout).ends_with("\"d\\re\\r\"\n"), "{output:?}");
-    let warnings: Vec<&str> = utf8(&output.stderr).lines().filter(|line| line.contains("carriage return")).collect();
-    assert!(matches!(warnings[..], [warning] if warning.starts_with("client: line 2 ")), "{output:?}");
+    let output = spawn_append(&cluster, &["--quoted"], "1@1 \"b\\rc\"\r\n").wait_with_output().unwrap();
+    assert!(output.status.success() && utf8(&output.stdout).ends_with(" \"b\\rc\"\n"), "{output:?}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn only_dev_null_in_the_image_is_missing_input() {
+    let cluster = TestCluster::start(1);
+    let dir = crate::common::TempDir::new();
+    let empty_file = dir.path().join("leere Datei");
+    std::fs::write(&empty_file, "").unwrap();
+
+    let append = |variables: &[(&str, &str)], input: Stdio| {
+        let mut command = client_command(&[&cluster.peer_list()], &["append", "-"]);
+        command.envs(variables.iter().copied()).stdin(input).output().unwrap()
+    };
+    let image = [("RAFT_LAB_IMAGE", "1")];
+
+    let output = append(&image, Stdio::null());
+    assert!(output.status.code() == Some(1) && utf8(&output.stderr).contains("help: add -i"), "{output:?}");
+
+    let file = std::fs::File::open(empty_file).unwrap();
+    for output in [append(&image, Stdio::piped()), append(&image, file.into()), append(&[], Stdio::null())] {
+        assert!(output.status.success(), "{output:?}");
+    }
 }
