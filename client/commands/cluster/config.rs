@@ -1,23 +1,21 @@
 //! The settings of `client cluster`: parses them from the command line, and checks that the nodes can start with them.
 
 use std::env;
-use std::fs;
 use std::net::TcpListener;
 use std::path::PathBuf;
 
-use raft_lab::program::{read_cluster_size, would_start_empty};
 use raft_lab::runs::OpenRun;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::settings::node::parse_on_off;
-use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId, majority};
+use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 
 use crate::local_node;
 use crate::log_output::kept_runs::LOCAL_RUNS_DIR;
 use crate::net::status::loopback_cluster;
 use crate::terminal::options::{Arguments, parse_integer};
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::output::Failure;
+use crate::terminal::palette;
 use crate::terminal::runner::FIRST_LOCAL_PORT;
-use crate::terminal::{container, palette};
 
 /// Flags that are passed to the nodes unchanged.
 const FORWARDED_FLAGS: [&str; 4] =
@@ -91,56 +89,10 @@ impl ClusterConfig {
         Ok(())
     }
 
-    /// Creates the data directory if necessary. Fails if it has the data of a cluster of another size. Call this
-    /// before any node starts. Otherwise, `client cluster 5` on the data of three nodes would leave new directories for
-    /// the nodes 4 and 5 behind.
-    pub fn prepare_data_dir(&self) -> Result<(), Failure> {
-        let dir = self.data_dir.display();
-        let size = self.cluster.size();
-
-        let stored_size = self.stored_cluster_size();
-        if let Some(old_size) = stored_size
-            && old_size != size
-        {
-            return Err(Failure::Failed(format!(
-                "{dir} has the data of a cluster of size {old_size}, not {size}; help: a cluster cannot change \
-                 its size. Run `client cluster {old_size}` with this directory, or choose another one with --data-dir"
-            )));
-        }
-
-        // The user may have meant existing data, one level above or below this directory.
-        if stored_size.is_none() && !self.is_data_dir_empty() && self.would_majority_start_empty() {
-            print_stderr(format_args!(
-                "warning: {dir} is not empty, but has no readable log in node_1, node_2, …, so expect a new, empty \
-                 cluster. Existing data must be directly in those subdirectories\n"
-            ));
-        }
-
-        if let Err(error) = fs::create_dir_all(&self.data_dir) {
-            let explanation = container::explain_file_error(&error);
-            return Err(Failure::Failed(format!("cannot make {dir}: {explanation}")));
-        }
-        Ok(())
-    }
-
     /// Returns true also if the directory does not exist, or cannot be read.
     pub fn is_data_dir_empty(&self) -> bool {
         let Ok(mut entries) = self.data_dir.read_dir() else { return true };
         entries.next().is_none()
-    }
-
-    /// A majority of empty nodes can form a new cluster. A node with a corrupt log does not count, because it exits
-    /// with an error.
-    fn would_majority_start_empty(&self) -> bool {
-        let node_dirs = self.cluster.members().map(|(node, _)| self.data_dir.join(node.to_string()));
-        let empty_count = node_dirs.filter(|node_dir| would_start_empty(node_dir)).count();
-        empty_count >= majority(self.cluster.size() as usize)
-    }
-
-    /// Returns the size of the cluster that has used the data directory before, if any node's files show it.
-    fn stored_cluster_size(&self) -> Option<u64> {
-        let mut node_dirs = (1..=MAX_CLUSTER_SIZE).map(|id| self.data_dir.join(NodeId(id).to_string()));
-        node_dirs.find_map(|node_dir| read_cluster_size(&node_dir))
     }
 }
 

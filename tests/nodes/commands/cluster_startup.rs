@@ -8,15 +8,18 @@ use std::process::{Output, Stdio};
 
 use super::cluster::client_command;
 use crate::common::client_harness::assert_failure;
-use crate::common::{TempDir, copy_dir, find_free_port_range, free_port};
+use crate::common::{TempDir, copy_dir, find_free_port_range};
 
 /// Runs a cluster of `size` nodes with these `variables` and `flags`, quits it as soon as each node has
 /// started or failed, and returns its output.
 fn start_and_quit(size: usize, variables: &[(&str, &str)], flags: &[&str]) -> Output {
-    let dir = TempDir::new();
+    start_in_and_quit(TempDir::new().path(), size, variables, flags)
+}
+
+fn start_in_and_quit(dir: &Path, size: usize, variables: &[(&str, &str)], flags: &[&str]) -> Output {
     let base_port = find_free_port_range(size).to_string();
     let mut command = client_command(&["cluster", &size.to_string(), "--base-port", &base_port]);
-    command.args(flags).current_dir(dir.path()).envs(variables.iter().copied());
+    command.args(flags).current_dir(dir).envs(variables.iter().copied());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
 
     let mut reader = BufReader::new(child.stdout.take().unwrap());
@@ -126,27 +129,42 @@ fn data_of_another_cluster_size_is_refused_before_nodes_start() {
 }
 
 #[test]
-fn new_cluster_in_a_directory_with_other_files_is_announced() {
+fn directory_near_a_cluster_is_refused() {
     let dir = TempDir::new();
-    let stderr_with_data_dir = |data_dir: &str| {
-        let mut command = client_command(&["cluster", "1", "--base-port", &free_port().to_string()]);
-        command.arg("--data-dir").arg(data_dir).current_dir(dir.path());
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
-        assert!(lines.any(|line| line.contains(" START ")), "the node must start in {data_dir}");
+    let start = |flags: &[&str]| start_in_and_quit(dir.path(), 1, &[], flags);
+    let data_dir = Path::new("Zoë's copy").join("a").join("data").display().to_string();
 
-        child.stdin.take().unwrap().write_all(b"quit\n").unwrap();
-        lines.for_each(drop);
-        String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap()
-    };
-
-    // The first start creates the data, and the second finds it.
-    for _ in 0..2 {
-        assert_eq!(stderr_with_data_dir("Zoë's copy/data"), "");
+    // The first start has its data in runs/1. The second creates `data_dir`, and the third finds it.
+    for flags in [&[][..], &["--data-dir", &data_dir], &["--data-dir", &data_dir], &["--data-dir", "runs/1"]] {
+        let output = start(flags);
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     }
-    for wrong_level in ["Zoë's copy", "Zoë's copy/data/node_1"] {
-        let stderr = stderr_with_data_dir(wrong_level);
-        assert!(stderr.contains("so expect a new, empty cluster"), "{wrong_level}: {stderr}");
+
+    let advice = format!("use --data-dir {data_dir}. ");
+    for (slip, parts) in [
+        ("runs/2", ["is a run with only log output", "an earlier run"]),
+        (&Path::new(&data_dir).join("node_1").display().to_string(), ["has the data of one node", &advice]),
+        ("Zoë's copy", ["has data only further down", &advice]),
+        ("runs", ["has data only further down", "use --data-dir runs"]),
+    ] {
+        assert_failure(&start(&["--data-dir", slip]), 1, &parts);
+        assert!(!dir.path().join(slip).join("node_1").exists(), "{slip}");
+    }
+}
+
+#[test]
+fn any_other_directory_starts_a_new_cluster() {
+    // A copy to a full disk can leave an empty log file.
+    for file in [".DS_Store", "notes/über/raft.txt", "node_1/wal.1"] {
+        let dir = TempDir::new();
+        let path = dir.path().join(file);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "").unwrap();
+        #[cfg(unix)]
+        std::os::unix::fs::symlink(env!("CARGO_MANIFEST_DIR"), dir.path().join("link to much data")).unwrap();
+
+        let output = start_and_quit(1, &[], &["--data-dir", dir.path().to_str().unwrap()]);
+        assert!(output.status.success() && output.stderr.is_empty(), "{file}: {output:?}");
     }
 }
 
@@ -162,44 +180,11 @@ fn corrupt_log_headers(node_dir: &Path) {
 }
 
 #[test]
-fn new_cluster_is_announced_only_if_a_majority_starts_empty() {
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/b15ca80/snapshots");
-
-    // The other nodes have no directory, and so start empty.
-    for (corrupt_count, expects_new_cluster) in [(3, false), (2, false), (1, true)] {
-        let dir = TempDir::new();
-        for node in (1..=corrupt_count).map(|id| format!("node_{id}")) {
-            copy_dir(&released.join(&node), &dir.path().join(&node));
-            corrupt_log_headers(&dir.path().join(&node));
-        }
-
-        let output = start_and_quit(3, &[], &["--data-dir", dir.path().to_str().unwrap()]);
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert_eq!(stdout.matches(" START ").count(), 3 - corrupt_count, "{stdout}");
-        assert_eq!(stderr.contains("expect a new, empty cluster"), expects_new_cluster, "{corrupt_count}: {stderr}");
-    }
-}
-
-/// A copy to a full disk can leave such a file.
-#[test]
-fn new_cluster_is_announced_if_the_log_file_is_empty() {
+fn run_with_corrupt_data_is_reported_by_its_node() {
     let dir = TempDir::new();
-    fs::create_dir(dir.path().join("node_1")).unwrap();
-    fs::write(dir.path().join("node_1/wal.1"), "").unwrap();
+    assert!(start_in_and_quit(dir.path(), 1, &[], &[]).status.success());
+    corrupt_log_headers(&dir.path().join("runs/1/node_1"));
 
-    let output = start_and_quit(1, &[], &["--data-dir", dir.path().to_str().unwrap()]);
-    assert!(String::from_utf8_lossy(&output.stderr).contains("expect a new, empty cluster"), "{output:?}");
-}
-
-/// Such a link remains if the disk with the node's directory is not mounted.
-#[test]
-#[cfg(unix)]
-fn new_cluster_is_not_announced_for_a_broken_link() {
-    let dir = TempDir::new();
-    std::os::unix::fs::symlink(dir.path().join("not mounted"), dir.path().join("node_1")).unwrap();
-
-    let output = start_and_quit(1, &[], &["--data-dir", dir.path().to_str().unwrap()]);
+    let output = start_in_and_quit(dir.path(), 1, &[], &["--data-dir", "runs/1"]);
     assert!(String::from_utf8_lossy(&output.stdout).contains(" ERROR "), "{output:?}");
-    assert!(!String::from_utf8_lossy(&output.stderr).contains("expect a new, empty cluster"), "{output:?}");
 }
