@@ -40,8 +40,16 @@ pub fn node_arguments(cluster: &Cluster, node: NodeId, data_dir: &Path, extra_se
 
 /// Parses `arguments` with the node's settings parser. `command` is the client's subcommand, for the error message.
 pub fn parse_node_settings(command: &str, arguments: &[String]) -> Result<Settings, Failure> {
-    let empty_environment = |_: &str| None;
-    let action = settings::node::read(arguments, empty_environment).map_err(Failure::Usage)?;
+    parse_node_settings_with(command, arguments, |_| None)
+}
+
+/// Like [`parse_node_settings`], but also reads the variables that `environment` returns.
+pub fn parse_node_settings_with(
+    command: &str,
+    arguments: &[String],
+    environment: impl Fn(&str) -> Option<String>,
+) -> Result<Settings, Failure> {
+    let action = settings::node::read(arguments, environment).map_err(Failure::Usage)?;
     match action {
         CliAction::Run(settings) => Ok(*settings),
         // The arguments contain `--help` or `--version`.

@@ -43,6 +43,21 @@ pub fn parse_color_flag(arguments: &Arguments) -> Result<bool, Failure> {
     }
 }
 
+/// Like [`parse_color_flag`], but without the option, reads the variable `COLOR` as a node does.
+pub fn parse_color_setting(arguments: &Arguments) -> Result<bool, Failure> {
+    let value = env_var("COLOR").unwrap_or_default();
+    if arguments.has("--color") || value.is_empty() {
+        return parse_color_flag(arguments);
+    }
+
+    match Color::read(&value) {
+        Ok(Color::Auto) => Ok(use_colors()),
+        Ok(Color::Always) => Ok(!is_color_disabled(env_var)),
+        Ok(Color::Never) => Ok(false),
+        Err(error) => Err(Failure::Usage(format!("COLOR: {error}"))),
+    }
+}
+
 /// Wraps `text` in the ANSI escape codes that switch to the node's colour and back. Node 1 has the first colour.
 pub fn paint(NodeId(number): NodeId, text: &str) -> String {
     let color = COLORS[number.saturating_sub(1) as usize % COLORS.len()];

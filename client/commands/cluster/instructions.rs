@@ -3,11 +3,13 @@
 //! The parameter `page` is the cluster's web page, or the reason why it could not be served.
 
 use std::env;
+use std::path::Path;
 
 use raft_lab::runs::OpenRun;
 use raft_lab::settings::cluster::Cluster;
 
 use super::config::ClusterConfig;
+use crate::log_output::kept_runs::{self, LOCAL_RUNS_DIR};
 use crate::server::ClusterPage;
 use crate::terminal::runner::is_discoverable;
 use crate::terminal::shell;
@@ -20,7 +22,7 @@ pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>) -> 
         if run.dir == config.data_dir {
             lines.push(format!("to continue with this data later, add --data-dir {data_dir} to this command"));
         }
-        lines.push(format!("log output in {}; to check it, run client verify in this directory", run.dir.display()));
+        lines.push(format!("log output in {}; to check it, run {}", run.dir.display(), verify_command(&run.dir)));
     }
 
     lines.extend(example_commands(config));
@@ -33,6 +35,14 @@ pub fn help_text(config: &ClusterConfig, page: &Result<ClusterPage, String>) -> 
     }
 
     lines.join("\n") + "\n"
+}
+
+/// With `RUNS_DIR`, a plain `client verify` depends on that variable, which another terminal may lack.
+fn verify_command(run_dir: &Path) -> String {
+    if kept_runs::runs_dir() == Path::new(LOCAL_RUNS_DIR) {
+        return "client verify in this directory".to_string();
+    }
+    format!("client verify {}", shell::quote_word(&run_dir.display().to_string()))
 }
 
 /// Returns a heading, and shell commands that the user can copy. For example:

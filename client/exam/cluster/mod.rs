@@ -37,7 +37,7 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let path = path::absolute(file).map_err(usage_error)?;
     // Fail early if the file is unreadable.
     read_source(&path).map_err(usage_error)?;
-    let use_colours = palette::parse_color_flag(arguments)?;
+    let use_colours = palette::parse_color_setting(arguments)?;
     let python = Python::require("cluster FILE")?;
 
     // A message on this channel makes the client quit.

@@ -24,7 +24,7 @@ fn start_in_and_quit(dir: &Path, size: usize, variables: &[(&str, &str)], flags:
 
     let mut reader = BufReader::new(child.stdout.take().unwrap());
     let mut stdout = String::new();
-    while stdout.matches(" START ").count() + stdout.matches(" ERROR ").count() < size {
+    while stdout.matches("START").count() + stdout.matches("ERROR").count() < size {
         if reader.read_line(&mut stdout).unwrap() == 0 {
             break;
         }
@@ -36,45 +36,67 @@ fn start_in_and_quit(dir: &Path, size: usize, variables: &[(&str, &str)], flags:
     Output { stdout: stdout.into_bytes(), ..child.wait_with_output().unwrap() }
 }
 
-#[test]
-fn each_ignored_variable_gets_one_warning_with_its_option() {
-    let settings = [
-        ("DATA_DIR", "Zoë's data", "--data-dir"),
-        ("ELECTION_TIMEOUT_MS", "300-600", "--election-timeout-ms"),
-        ("HEARTBEAT_INTERVAL_MS", "100", "--heartbeat-interval-ms"),
-        ("PRE_VOTE", "on", "--pre-vote"),
-        ("SNAPSHOT_LOG_BYTES", "1000", "--snapshot-log-bytes"),
-        ("MARKS", "off", "--marks"),
-        ("FAULTS", "off", "--faults"),
-        ("COLOR", "never", "--color"),
-    ];
-    let variables = settings.map(|(variable, value, _)| (variable, value));
-    let warnings = settings.map(|(variable, _, flag)| {
-        format!("warning: the variable {variable} is ignored; use the option {flag} instead\n")
-    });
+const VARIABLES: [(&str, &str); 9] = [
+    ("DATA_DIR", "Zoë's data"),
+    ("RUNS_DIR", "kept/Läufe"),
+    ("ELECTION_TIMEOUT_MS", "300-600"),
+    ("HEARTBEAT_INTERVAL_MS", "100"),
+    ("PRE_VOTE", "on"),
+    ("SNAPSHOT_LOG_BYTES", "1000"),
+    ("MARKS", "off"),
+    ("FAULTS", "off"),
+    ("COLOR", "always"),
+];
 
-    let output = start_and_quit(1, &variables, &[]);
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(String::from_utf8_lossy(&output.stderr), warnings.concat());
-
-    let flags = settings.map(|(_, value, flag)| [flag, value]);
-    let output = start_and_quit(1, &variables, flags.as_flattened());
+/// Returns the START line of a cluster that has started without a warning.
+fn start_line(output: &Output) -> String {
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    stdout.lines().find(|line| line.contains("START")).unwrap().to_string()
 }
 
 #[test]
-fn ignored_variable_is_named_before_the_error_that_it_causes() {
-    let output = start_and_quit(1, &[("HEARTBEAT_INTERVAL_MS", "100")], &["--election-timeout-ms=300-600"]);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.starts_with("warning: the variable HEARTBEAT_INTERVAL_MS is ignored"), "{stderr}");
-    assert!(stderr.contains("2000 ms is too long"), "{stderr}");
+fn variables_are_read() {
+    let dir = TempDir::new();
+    let line = start_line(&start_in_and_quit(dir.path(), 1, &VARIABLES, &[]));
+
+    assert!(line.contains("election timeout 300-600 ms, heartbeat every 100 ms, new disk"), "{line}");
+    assert!(!line.contains("pre-vote off") && !line.contains("faults on"), "{line}");
+    assert!(!line.contains(" #") && line.contains('\x1b'), "{line}");
+    assert!(dir.path().join("Zoë's data/node_1").is_dir() && !dir.path().join("runs").exists());
+
+    let run_dir = dir.path().join("kept/Läufe/1");
+    assert!(fs::read_to_string(run_dir.join("settings")).unwrap().contains("snapshot at 1000 bytes"));
+    assert!(fs::read_to_string(run_dir.join("node_1.1.log")).unwrap().contains(" #"), "a kept run has marks");
 }
 
 #[test]
-fn variable_gets_no_warning_if_it_is_empty_obeyed_or_set_by_the_image() {
-    assert!(include_str!("../../../Dockerfile").contains("ENV DATA_DIR=/data "));
-    let output = start_and_quit(1, &[("PRE_VOTE", ""), ("CLUSTER_SIZE", "1"), ("DATA_DIR", "/data")], &[]);
-    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+fn option_overrides_its_variable() {
+    let dir = TempDir::new();
+    let flags = ["--data-dir=other", "--heartbeat-interval-ms=50", "--pre-vote=off", "--marks=on", "--faults=on"];
+    let line = start_line(&start_in_and_quit(dir.path(), 1, &VARIABLES, &[&flags[..], &["--color=never"]].concat()));
+
+    assert!(line.contains("election timeout 300-600 ms, heartbeat every 50 ms, pre-vote off, faults on"), "{line}");
+    assert!(line.contains(" #") && !line.contains('\x1b'), "{line}");
+    assert!(dir.path().join("other/node_1").is_dir() && !dir.path().join("Zoë's data").exists());
+}
+
+#[test]
+fn invalid_variable_is_named() {
+    for name in ["ELECTION_TIMEOUT_MS", "PRE_VOTE", "MARKS", "FAULTS", "COLOR"] {
+        assert_failure(&start_and_quit(1, &[(name, "jä")], &[]), 2, &[&format!("{name}: expected ")]);
+    }
+}
+
+#[test]
+fn empty_variables_and_the_directories_of_the_image_are_not_used() {
+    let dir = TempDir::new();
+    let variables = [("RAFT_LAB_IMAGE", "1"), ("DATA_DIR", "data"), ("RUNS_DIR", "output"), ("FAULTS", "")];
+    let output = start_in_and_quit(dir.path(), 1, &variables, &[]);
+
+    assert!(start_line(&output).contains("faults on"), "{output:?}");
+    assert!(dir.path().join("runs/1/node_1").is_dir() && fs::read_dir(dir.path()).unwrap().count() == 1);
+    assert!(!String::from_utf8_lossy(&output.stdout).contains("verify in this directory"), "it would read output/");
 }
 
 #[test]
@@ -142,7 +164,7 @@ fn directory_near_a_cluster_is_refused() {
 
     let advice = format!("use --data-dir {data_dir}. ");
     for (slip, parts) in [
-        ("runs/2", ["is a run with only log output", "an earlier run"]),
+        ("runs/2", ["is a run without a cluster's data", "an earlier run"]),
         (&Path::new(&data_dir).join("node_1").display().to_string(), ["has the data of one node", &advice]),
         ("Zoë's copy", ["has data only further down", &advice]),
         ("runs", ["has data only further down", "use --data-dir runs"]),
@@ -182,8 +204,10 @@ fn corrupt_log_headers(node_dir: &Path) {
 #[test]
 fn run_with_corrupt_data_is_reported_by_its_node() {
     let dir = TempDir::new();
-    assert!(start_in_and_quit(dir.path(), 1, &[], &[]).status.success());
-    corrupt_log_headers(&dir.path().join("runs/1/node_1"));
+    assert!(start_in_and_quit(dir.path(), 1, &[], &["--data-dir", "other"]).status.success());
+    let node_dir = dir.path().join("runs/1/node_1");
+    copy_dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/b15ca80/snapshots/node_1"), &node_dir);
+    corrupt_log_headers(&node_dir);
 
     let output = start_in_and_quit(dir.path(), 1, &[], &["--data-dir", "runs/1"]);
     assert!(String::from_utf8_lossy(&output.stdout).contains(" ERROR "), "{output:?}");
