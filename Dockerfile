@@ -17,7 +17,8 @@ RUN useradd --uid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nolo
  && install -d -o raft -g raft -m 755 /output
 COPY --from=build /raft-lab/target/release/node /raft-lab/target/release/client /usr/local/bin/
 USER raft
-# RAFT_LAB_IMAGE makes the client suggest Docker commands in its messages.
+# RAFT_LAB_IMAGE makes the client suggest Docker commands in its messages, and a node with a host name listen on 0.0.0.0.
+# LISTEN cannot do that, because it would also override the port in PEERS.
 ENV DATA_DIR=/data RAFT_LAB_IMAGE=1
 EXPOSE 1234
 # Check that this node responds. The request involves no other node and is not logged.

@@ -22,7 +22,7 @@ use crate::os::thread::start_thread;
 
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
-const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, but without --listen a node listens on 0.0.0.0";
+const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, which do not reach a node that listens on 0.0.0.0";
 /// The start of the message of a [`resource_error`]. The web server recognizes it in a `Failure`, which has only a
 /// text.
 const RESOURCE_ERROR_PREFIX: &str = "this program has run out of resources";

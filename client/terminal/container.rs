@@ -7,6 +7,8 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use raft_lab::settings::node::IMAGE_VARIABLE;
+
 /// The default hint for mounting the user's files. It suggests `docker compose run` rather than `docker run`, because
 /// only the former joins the cluster's network, which some commands need.
 const MOUNT_HINT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
@@ -17,7 +19,7 @@ const USER_HINT: &str = "On Linux, add -u \"$(id -u)\" after run --rm. With root
 
 /// Returns true inside this project's Docker images. `Dockerfile` and `client/exam/Dockerfile` set `RAFT_LAB_IMAGE`.
 pub fn in_project_container() -> bool {
-    env::var_os("RAFT_LAB_IMAGE").is_some()
+    env::var_os(IMAGE_VARIABLE).is_some()
 }
 
 /// Returns true if Docker has been run without `-i`. It then connects standard input to /dev/null.

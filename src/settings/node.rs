@@ -18,7 +18,7 @@ use std::slice;
 use std::time::Duration;
 
 use crate::event::{StartSettings, paint};
-use crate::settings::cluster::{Cluster, LIST_SYNTAX, check_address, quote_input};
+use crate::settings::cluster::{Cluster, LIST_SYNTAX, check_address, host_name, quote_input};
 use crate::settings::flags;
 use crate::settings::raw::RawValues;
 use crate::settings::table::{SETTINGS, STOP_WITH_STDIN};
@@ -27,6 +27,9 @@ use crate::types::NodeId;
 use crate::types::field::parse_node_name_or_number;
 
 pub use super::table::{help, variable_of, variables};
+
+/// The project's Docker images set this environment variable.
+pub const IMAGE_VARIABLE: &str = "RAFT_LAB_IMAGE";
 
 /// The allowed election timeouts, in milliseconds. Below the minimum, ordinary scheduling delays would cause timeouts.
 /// Values above the maximum have no practical use.
@@ -130,8 +133,7 @@ pub fn read(args: &[String], environment: impl Fn(&str) -> Option<String>) -> Re
     values.add_variables(&environment);
     values.check_lengths_and_characters()?;
 
-    let no_color = paint::is_color_disabled(environment);
-    let settings = validate(&values, no_color, stop_with_stdin)?;
+    let settings = validate(&values, environment, stop_with_stdin)?;
     Ok(CliAction::Run(Box::new(settings)))
 }
 
@@ -167,12 +169,19 @@ fn unknown_argument_error(name: &str) -> String {
 }
 
 /// Parses each value, and checks that the values fit together.
-fn validate(values: &RawValues, no_color: bool, stop_with_stdin: bool) -> Result<Settings, String> {
+fn validate(
+    values: &RawValues,
+    environment: impl Fn(&str) -> Option<String>,
+    stop_with_stdin: bool,
+) -> Result<Settings, String> {
+    let is_in_image = environment(IMAGE_VARIABLE).is_some();
+    let no_color = paint::is_color_disabled(environment);
+
     let cluster = resolve_cluster(values)?;
     let id = resolve_id(values, cluster.size())?;
 
     let listen = values.parse_optional("--listen", parse_address)?;
-    let listen = listen.unwrap_or_else(|| default_listen_address(&cluster, id));
+    let listen = listen.unwrap_or_else(|| default_listen_address(&cluster, id, is_in_image));
 
     let data_dir = values.parse_optional("--data-dir", parse_directory)?;
     let data_dir = data_dir.unwrap_or_else(|| PathBuf::from(format!("data/{id}")));
@@ -241,23 +250,18 @@ fn resolve_id(values: &RawValues, cluster_size: u64) -> Result<NodeId, String> {
     id.ok_or_else(|| format!("--id (or NODE_ID) is required: {expected}, for example `node 1`"))
 }
 
-/// Returns the node's own address in the cluster, so that no other interface of the machine is open. A host name such
-/// as `node_1` does not say which interface is meant, and its address can change, so it gets all of them.
-fn default_listen_address(cluster: &Cluster, id: NodeId) -> String {
+/// Returns the node's own address in the cluster, so that no other interface of the machine is open.
+///
+/// In the project's image, a host name gets all interfaces. They are only the container's, its address can change, and
+/// the health check connects to 127.0.0.1.
+fn default_listen_address(cluster: &Cluster, id: NodeId, is_in_image: bool) -> String {
     let address = cluster.address(id).unwrap_or_default();
-    let (host, _) = address.rsplit_once(':').unwrap_or_default();
     let port = cluster.port(id);
 
-    // This includes short forms such as `127.1`.
-    let is_ipv4 = host.chars().all(|c| c.is_ascii_digit() || c == '.');
-    let is_ipv6 = host.starts_with('[');
-
-    if is_ipv4 || is_ipv6 {
-        address.to_string()
-    } else if host.eq_ignore_ascii_case("localhost") {
-        format!("127.0.0.1:{port}")
-    } else {
-        format!("0.0.0.0:{port}")
+    match host_name(address) {
+        Some(name) if name.eq_ignore_ascii_case("localhost") => format!("127.0.0.1:{port}"),
+        Some(_) if is_in_image => format!("0.0.0.0:{port}"),
+        _ => address.to_string(),
     }
 }
 

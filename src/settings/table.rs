@@ -46,7 +46,7 @@ pub(super) const SETTINGS: [Setting; 14] = [
         placeholder: "HOST:PORT",
         default: "from --peers",
         help: "Listen address for other nodes and for clients. By default, the node's own\n      \
-               IP address, 127.0.0.1 for localhost, and 0.0.0.0 for any other name",
+               address. In the Docker image, 0.0.0.0 for any name but localhost",
     },
     Setting {
         flag: "--data-dir",

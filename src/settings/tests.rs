@@ -19,7 +19,7 @@ fn defaults_match_the_lab() {
     let settings = parse_settings(&["2"], &[]);
     assert_eq!(settings.id, NodeId(2));
     assert_eq!(settings.cluster, Cluster::of_size(3).unwrap());
-    assert_eq!(settings.listen, "0.0.0.0:1234");
+    assert_eq!(settings.listen, "node_2:1234");
     assert_eq!(settings.data_dir, PathBuf::from("data/node_2"));
     assert_eq!(settings.start_settings().to_string(), "election timeout 6-10 s, heartbeat every 2 s, pre-vote off");
     assert!(!settings.pre_vote && !settings.faults && !settings.stop_with_stdin);
@@ -67,18 +67,19 @@ fn peers_set_the_addresses_and_the_listen_port() {
 }
 
 #[test]
-fn node_listens_on_all_interfaces_only_for_a_host_name() {
-    for (own_address, expected) in [
-        ("10.0.0.2:7002", "10.0.0.2:7002"),
-        ("127.1:7002", "127.1:7002"),
-        ("[::1]:7002", "[::1]:7002"),
-        ("localhost:7002", "127.0.0.1:7002"),
-        ("LocalHost:7002", "127.0.0.1:7002"),
-        ("node_2:7002", "0.0.0.0:7002"),
-        ("2.example.org:7002", "0.0.0.0:7002"),
+fn node_listens_on_all_interfaces_only_for_a_host_name_in_the_image() {
+    for (own_address, expected, expected_in_image) in [
+        ("10.0.0.2:7002", "10.0.0.2:7002", "10.0.0.2:7002"),
+        ("127.1:7002", "127.1:7002", "127.1:7002"),
+        ("[::1]:7002", "[::1]:7002", "[::1]:7002"),
+        ("localhost:7002", "127.0.0.1:7002", "127.0.0.1:7002"),
+        ("LocalHost:7002", "127.0.0.1:7002", "127.0.0.1:7002"),
+        ("node_2:7002", "node_2:7002", "0.0.0.0:7002"),
+        ("2.example.org:7002", "2.example.org:7002", "0.0.0.0:7002"),
     ] {
         let peers = format!("1=10.0.0.1:7001,2={own_address}");
         assert_eq!(parse_settings(&["2", "--peers", &peers], &[]).listen, expected);
+        assert_eq!(parse_settings(&["2", "--peers", &peers], &[(IMAGE_VARIABLE, "1")]).listen, expected_in_image);
         assert_eq!(parse_settings(&["2", "--peers", &peers, "--listen", "0.0.0.0:1"], &[]).listen, "0.0.0.0:1");
     }
 }

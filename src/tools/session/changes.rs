@@ -118,7 +118,6 @@ impl Changes {
 
     /// Changes the id of the session. Call it only directly after [`Outcome::SessionOpened`], when no change has used
     /// the session yet.
-    #[doc(hidden)]
     pub fn rename_new_session(&mut self, client: ClientId) {
         self.session = Some(Session { client, seq: FIRST_SEQ });
     }

@@ -101,7 +101,7 @@ impl ClusterProcess {
 #[test]
 fn cluster_command_passes_on_env_except_node_settings() {
     let mut client = clean_command(env!("CARGO_BIN_EXE_client"));
-    client.env_clear().env("SystemRoot", r"C:\Windows").env("PRE_VOTE", "invalid").env("NODE_ID", "7");
+    client.env_clear().env("SystemRoot", r"C:\Windows").env("PRE_VOTE", "on").env("NODE_ID", "7");
     let cluster = ClusterProcess::start(client);
     cluster.wait_for_line("START      node_1 of 1");
     let line = cluster.wait_for_line("node_1 runs at");
@@ -196,11 +196,35 @@ fn ipv6_only_host_name_is_reported() {
     let (system, mut cluster) = (ImitatedSystem::new("ipv6-only"), TestCluster::new_stopped(1, &SLOW_TIMERS));
     let port = cluster.address(1).port();
     let output = system.client().env("CLUSTER", format!("node.invalid:{port}")).arg("status").output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stdout).contains("--listen a node listens on 0.0.0.0"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("reach a node that listens on 0.0.0.0"), "{output:?}");
     let mut node = system.node(&cluster, 1);
-    node.env("PEERS", format!("1=node.invalid:{port}")).env_remove("LISTEN");
+    node.env("PEERS", format!("1=node.invalid:{port}")).env("RAFT_LAB_IMAGE", "1").env_remove("LISTEN");
     cluster.start_node_with(1, node);
     cluster.wait_for_log_lines(1, &format!("listens on 0.0.0.0:{port}, which is IPv4; help: set --listen"), 1);
+}
+
+#[test]
+fn host_name_that_means_loopback_is_refused_only_with_a_remote_peer() {
+    let (system, mut cluster) = (ImitatedSystem::new("debian-hosts"), TestCluster::new_stopped(2, &SLOW_TIMERS));
+    let [port, peer_port] = [1, 2].map(|node| cluster.address(node).port());
+    let node_with_peer = |peer_host: &str| {
+        let mut node = system.node(&cluster, 1);
+        node.env("PEERS", format!("1=own.invalid:{port},2={peer_host}:{peer_port}")).env_remove("LISTEN");
+        node
+    };
+
+    let mut process = node_with_peer("other.invalid").stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // The node would exit at once if its standard input were closed.
+    let _input = process.stdin.take();
+    cluster.wait_until("the node exits", || process.try_wait().unwrap());
+    let output = process.wait_with_output().unwrap();
+    let help = format!("which node_2 cannot reach from another machine; help: set --listen (LISTEN) to 0.0.0.0:{port}");
+    assert!(output.status.code() == Some(1) && String::from_utf8_lossy(&output.stderr).contains(&help), "{output:?}");
+
+    let node = node_with_peer("own.invalid");
+    cluster.start_node_with(1, node);
+    cluster.wait_until("node 1 answers", || cluster.status(1));
+    assert!(std::net::TcpStream::connect(("127.0.0.2", port)).is_err(), "it listens on other addresses too");
 }
 
 /// Only node_1 is running, and it replies "not ready". Each reply makes the client search for another node again, long

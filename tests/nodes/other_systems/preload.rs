@@ -208,6 +208,10 @@ interpose!(fn getaddrinfo(name: *const c_char, port: *const c_char, hints: *cons
         let is_known = LOOKUP_COUNT.fetch_add(1, Relaxed) >= 8;
         return if is_known { original(c"127.0.0.1".as_ptr(), port, hints, out) } else { EAI_NONAME };
     }
+    if imitates("debian-hosts") {
+        let is_own_name = CStr::from_ptr(name) == c"own.invalid";
+        return if is_own_name { original(c"127.0.0.1".as_ptr(), port, hints, out) } else { EAI_NONAME };
+    }
     original(if imitates("ipv6-only") { c"::ffff:127.0.0.1".as_ptr() } else { name }, port, hints, out)
 });
 
