@@ -136,7 +136,7 @@ fn write_within_limit(
 /// Sends a write to the leader. If earlier writes to the same key are stalled, for example by an election, first waits
 /// until they have ended. Otherwise they could overwrite this newer write.
 fn write_in_order(gateway: &Gateway, key: &str, change: Change) -> Result<Option<EntryId>, WriteError> {
-    // The ticket comes first, because the turns are not given in the order of arrival.
+    // The ticket comes first, because the wait for a turn counts towards being stalled, and towards the timeout.
     let ticket = gateway.write_order.register(key);
     write_within_limit(gateway, || wait_and_send_to_leader(gateway, change, &ticket))
 }

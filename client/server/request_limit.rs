@@ -8,7 +8,8 @@
 //! rejected soon if they do not. Reads and writes each have their own limit, so that waiting reads cannot keep a write
 //! from reaching the log of a leader that is cut off.
 
-use std::sync::{Condvar, Mutex};
+use std::collections::VecDeque;
+use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use raft_lab::http::MAX_CONNECTIONS;
@@ -23,13 +24,23 @@ const MAX_WAIT_WITHOUT_SUCCESS: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub struct RequestLimit {
     turns: Mutex<Turns>,
-    request_ended: Condvar,
 }
 
 #[derive(Default)]
 struct Turns {
     running: usize,
     last_success: Option<Instant>,
+    /// Wakes each waiting request. They get their turns in the order of arrival, because a write may wait for an
+    /// earlier one during its turn (`write_order.rs`).
+    queue: VecDeque<Arc<Condvar>>,
+}
+
+impl Turns {
+    fn wake_first(&self) {
+        if let Some(first) = self.queue.front() {
+            first.notify_one();
+        }
+    }
 }
 
 impl RequestLimit {
@@ -47,27 +58,36 @@ impl RequestLimit {
         if result.is_ok() {
             turns.last_success = Some(Instant::now());
         }
-        self.request_ended.notify_one();
+        turns.wake_first();
         Some(result)
     }
 
     fn wait_for_turn(&self) -> bool {
         let arrived_at = Instant::now();
+        let wakeup = Arc::new(Condvar::new());
         let mut turns = unpoisoned(self.turns.lock());
+        turns.queue.push_back(wakeup.clone());
 
-        while turns.running == MAX_RUNNING {
+        let has_turn = loop {
+            let is_first = Arc::ptr_eq(&turns.queue[0], &wakeup);
+            if is_first && turns.running < MAX_RUNNING {
+                turns.running += 1;
+                break true;
+            }
+
             let stalled_since = turns.last_success.unwrap_or(arrived_at).max(arrived_at);
             let time_left = MAX_WAIT_WITHOUT_SUCCESS.saturating_sub(stalled_since.elapsed());
             if time_left.is_zero() {
-                return false;
+                break false;
             }
 
-            let (relocked_turns, _timed_out) = unpoisoned(self.request_ended.wait_timeout(turns, time_left));
+            let (relocked_turns, _timed_out) = unpoisoned(wakeup.wait_timeout(turns, time_left));
             turns = relocked_turns;
-        }
+        };
 
-        turns.running += 1;
-        true
+        turns.queue.retain(|other| !Arc::ptr_eq(other, &wakeup));
+        turns.wake_first();
+        has_turn
     }
 }
 
@@ -78,11 +98,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn free_turn_goes_to_the_request_that_has_waited_longest() {
+        let limit = RequestLimit::default();
+        limit.turns.lock().unwrap().queue.push_back(Arc::default());
+        assert_eq!(limit.run(|| Ok::<_, ()>("later")), None);
+
+        limit.turns.lock().unwrap().queue.pop_front();
+        assert_eq!(limit.run(|| Ok::<_, ()>("alone")), Some(Ok("alone")));
+    }
+
+    #[test]
     fn request_waits_for_its_turn_while_others_succeed() {
         let limit = RequestLimit::default();
         // A success in the future stands for a series of them.
         let last_success = Some(Instant::now() + Duration::from_secs(60));
-        *limit.turns.lock().unwrap() = Turns { running: MAX_RUNNING - 1, last_success };
+        *limit.turns.lock().unwrap() = Turns { running: MAX_RUNNING - 1, last_success, ..Turns::default() };
 
         thread::scope(|scope| {
             let slow_request = || {
