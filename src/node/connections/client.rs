@@ -47,6 +47,8 @@ pub struct Client<'a> {
     read_permit: Option<Permit>,
     /// Set by [`Request::HealOnClose`].
     heals_on_close: bool,
+    /// Whether the client's last fault was `heal`. Any fault that is active then is another client's.
+    has_healed: bool,
 }
 
 /// What to do after a line has been handled.
@@ -78,6 +80,7 @@ impl<'a> Client<'a> {
             output: String::new(),
             read_permit: None,
             heals_on_close: false,
+            has_healed: false,
         }
     }
 
@@ -89,7 +92,7 @@ impl<'a> Client<'a> {
             }
         }
 
-        if self.heals_on_close && faults::has_any(&self.conn.node) {
+        if self.heals_on_close && !self.has_healed {
             let _ = self.conn.call(Request::Fault(Fault::Heal), &self.reply_channel);
         }
 
@@ -144,6 +147,10 @@ impl<'a> Client<'a> {
                     self.write_answer(Answer::FaultInjected)?;
                 }
             },
+            Request::Fault(ref fault) => {
+                self.has_healed = *fault == Fault::Heal;
+                self.call_and_reply(request)?;
+            }
             _ => self.call_and_reply(request)?,
         }
         Ok(Next::ReadLine)

@@ -355,6 +355,22 @@ fn interrupted_split_vote_heals_all_nodes() {
     interrupt(client, &cluster);
 }
 
+#[test]
+fn client_that_has_healed_leaves_later_faults_alone() {
+    let cluster = TestCluster::start_with(1, &[("FAULTS", "on")]);
+    cluster.wait_for_leader();
+    let mut connection = cluster.connect_or_fail(1);
+    for request in ["heal-on-close", "fault heal"] {
+        assert_eq!(connection.send(request).and_then(|()| connection.read_line()).unwrap(), "ok fault");
+    }
+    cluster.inject_fault(1, "timer off").unwrap();
+
+    // The node would heal before it closes its end.
+    connection.stream().shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(connection.read_line().unwrap(), "");
+    assert_eq!(cluster.request(1, "faults").unwrap(), ["fault timer off", "end-of-faults"]);
+}
+
 /// The crashed node is on its second connection by then.
 #[test]
 fn interrupted_live_story_heals_all_nodes() {
