@@ -132,7 +132,11 @@ pub fn send_faults(options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -
 pub fn heal_all_nodes(options: &Options) -> Result<FaultResults, Failure> {
     // Use the ids that the nodes report, because the list may have only some nodes, such as 1 and 3.
     let polled_nodes = poll_responsive(options)?;
-    let nodes: BTreeSet<NodeId> = polled_nodes.iter().map(|polled| polled.node).collect();
+    let mut nodes: BTreeSet<NodeId> = polled_nodes.iter().map(|polled| polled.node).collect();
+    if nodes.len() < polled_nodes.len() {
+        // One node is listed twice, so another is missing. That must be reported as a failure.
+        nodes.extend(options.cluster.members().map(|(node, _)| node));
+    }
 
     let faults_by_node: Vec<_> = nodes.into_iter().map(|node| (node, vec![Fault::Heal])).collect();
     send_if_one_cluster(options, &polled_nodes, &faults_by_node)

@@ -17,7 +17,7 @@ pub fn check_one_cluster(nodes: &[PolledNode]) -> Result<(), Failure> {
     let addresses = addresses_of_largest_cluster(nodes).join(",");
     Err(Failure::Failed(format!(
         "the nodes at these addresses are not one cluster, so none was changed: the cluster ID is {ids}\n\
-         help: correct CLUSTER or --cluster. To act on the nodes of one cluster, use --cluster {addresses}"
+         help: list all nodes of one cluster, and no others. Of these addresses, one cluster has --cluster {addresses}"
     )))
 }
 

@@ -124,11 +124,15 @@ fn faults_reach_no_node_if_the_list_has_two_clusters() {
     {
         let output = run_client(&[&mixed_list], arguments);
         assert_eq!(output.status.code(), Some(1), "{output:?}");
-        assert!(utf8(&output.stderr).ends_with(&format!(" use --cluster {own_list}\n")), "{output:?}");
+        assert!(utf8(&output.stderr).ends_with(&format!(" --cluster {own_list}\n")), "{output:?}");
     }
     let web = WebServer::start_for_cluster(&mixed_list, 3, &[]);
     assert!(web.post(1, "/admin/heal", "{}").expect_status(503).error().contains("not one cluster"));
     assert_eq!([active_faults(&other, 1), active_faults(&own, 2), active_faults(&own, 3)], [0, 0, 1]);
+
+    let node_2_twice = format!("{},{},localhost:{}", own.address(1), own.address(2), own.address(2).port());
+    let output = run_client(&[&node_2_twice], &["heal"]);
+    assert!(output.status.code() == Some(1) && utf8(&output.stderr).contains("failed on node_3"), "{output:?}");
 
     // The suggested list lacks node_1, so the exit code is not 0.
     let output = run_client(&[&own_list], &["heal"]);
