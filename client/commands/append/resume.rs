@@ -69,6 +69,14 @@ impl ResumeChecker {
             }
         }
 
+        // The command was interrupted at once, or has used another cluster.
+        if old_line_count == token.earlier_changes() {
+            let first_new_line = old_line_count + 1;
+            print_stderr(format_args!(
+                "client: session {token} has committed nothing; appending starts at line {first_new_line}\n"
+            ));
+        }
+
         Ok(ResumeChecker { stored_data, old_line_count, checked_line_count: skipped_line_count })
     }
 

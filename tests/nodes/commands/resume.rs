@@ -192,6 +192,11 @@ fn mistyped_session_appends_nothing() {
 
     assert!(run_resume(&cluster, &session, &[], &numbered_lines(4)).status.success());
     assert_eq!(cluster.wait_for_equal_logs().len(), 4);
+
+    let other_cluster = TestCluster::start(1);
+    other_cluster.append("first");
+    let output = run_resume(&other_cluster, &session, &[], "");
+    assert!(utf8(&output.stderr).contains("has committed nothing; appending starts at line 1"), "{output:?}");
 }
 
 #[test]
