@@ -44,7 +44,7 @@ fn node_dirs(dir: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 fn check_new_cluster_is_intended(dir: &Path) -> Result<(), Failure> {
-    let (problem, advice) = if runs::is_run(dir) {
+    let (problem, advice) = if is_run_with_output(dir) {
         let advice = "name the directory that the cluster printed after \"data in\", which may be an earlier run";
         ("is a run without a cluster's data".to_string(), advice.to_string())
     } else if read_cluster_size(dir).is_some() {
@@ -59,6 +59,12 @@ fn check_new_cluster_is_intended(dir: &Path) -> Result<(), Failure> {
         "the data directory {} {problem}; help: to continue a cluster, {advice}. For a new cluster, name a new directory",
         dir.display()
     )))
+}
+
+/// The file `settings` alone, by which a run is otherwise recognized, may belong to any program.
+fn is_run_with_output(dir: &Path) -> bool {
+    let names = runs::output_file_names(dir).unwrap_or_default();
+    runs::is_run(dir) && names.iter().any(|name| dir.join(name).exists())
 }
 
 fn advice_for_node_dir(node_dir: &Path) -> String {

@@ -177,7 +177,7 @@ fn directory_near_a_cluster_is_refused() {
 #[test]
 fn any_other_directory_starts_a_new_cluster() {
     // A copy to a full disk can leave an empty log file.
-    for file in [".DS_Store", "notes/über/raft.txt", "node_1/wal.1"] {
+    for file in [".DS_Store", "settings", "notes/über/raft.txt", "node_1/wal.1"] {
         let dir = TempDir::new();
         let path = dir.path().join(file);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
