@@ -188,8 +188,8 @@ fn look_up(host_and_port: &str) -> Result<Vec<SocketAddr>, NoAnswer> {
 
 /// Connects to the first reachable address.
 fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStream, NoAnswer> {
-    // Try IPv4 first, because by default a node listens only on IPv4. Trying IPv6 first would waste 2 s on Windows,
-    // which is slow to refuse a connection.
+    // Try IPv4 first, because a node listens on an IPv4 address if its name has one. Trying IPv6 first would waste 2 s
+    // on Windows, which is slow to refuse a connection.
     addresses.sort_by_key(SocketAddr::is_ipv6);
 
     let mut errors = Vec::new();

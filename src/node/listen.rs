@@ -1,6 +1,6 @@
 //! Opens the node's port, and explains an address at which the other nodes cannot reach it.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 
 use crate::settings::cluster::{Cluster, host_name};
@@ -29,7 +29,7 @@ pub fn open_port(settings: &Settings) -> Result<TcpListener, String> {
         return Err(failure(cause, &help));
     }
 
-    TcpListener::bind(&resolved[..]).map_err(|error| {
+    bind_first_local(&resolved).map_err(|error| {
         let help = match error.kind() {
             ErrorKind::AddrNotAvailable => {
                 "this machine has no such address, so correct --id, --peers or --listen. Behind NAT, or in a container \
@@ -39,6 +39,19 @@ pub fn open_port(settings: &Settings) -> Result<TcpListener, String> {
         };
         failure(error.to_string(), help)
     })
+}
+
+/// Unlike `TcpListener::bind`, stops at an address that is in use. A second node with the same name must not start on
+/// the name's next address.
+fn bind_first_local(addresses: &[SocketAddr]) -> io::Result<TcpListener> {
+    let mut last_error = io::Error::from(ErrorKind::AddrNotAvailable);
+    for address in addresses {
+        match TcpListener::bind(address) {
+            Err(error) if error.kind() != ErrorKind::AddrInUse => last_error = error,
+            result => return result,
+        }
+    }
+    Err(last_error)
 }
 
 /// `localhost` does not count, because whoever writes that means loopback, as for a tunnel.
@@ -73,4 +86,16 @@ pub fn ipv6_only_error(cluster: &Cluster, id: NodeId, listen_address: &str) -> O
         "{own_address} has only IPv6 addresses, but this node listens on {listen_address}, which is IPv4; help: set \
          --listen (LISTEN) to [::]:{port}"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_in_use_is_not_skipped() {
+        let first_node = TcpListener::bind("127.0.0.1:0").unwrap();
+        let addresses = [first_node.local_addr().unwrap(), "127.0.0.1:0".parse().unwrap()];
+        assert_eq!(bind_first_local(&addresses).unwrap_err().kind(), ErrorKind::AddrInUse);
+    }
 }
