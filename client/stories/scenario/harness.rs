@@ -392,7 +392,9 @@ impl Harness {
         if self.cluster_nodes.has_process(node) {
             return false;
         }
-        Connection::open(self.address(node), PORT_PROBE_TIMEOUT).is_err()
+
+        // On a busy machine, a node that restarts itself may be back before its closed port is noticed.
+        self.has_logged_restart(node) || Connection::open(self.address(node), PORT_PROBE_TIMEOUT).is_err()
     }
 
     /// Treats the nodes as stopped without killing them, so that the harness no longer waits for them.
