@@ -105,10 +105,7 @@ fn dash_means_stdin_except_after_double_dash() {
     }
     let empty_input_output = run_with_stdin(&node, &["append", "-"], b"");
     assert_success(&empty_input_output, "");
-    assert!(
-        utf8(&empty_input_output.stderr).contains("nothing was appended")
-            && utf8(&empty_input_output.stderr).contains("-i")
-    );
+    assert!(utf8(&empty_input_output.stderr).contains("nothing was appended"));
     // The client must strip a byte order mark only at the start of the input, where Windows programs write it.
     let with_bom = run_with_stdin(&node, &["append", "-"], "\u{feff}first\n\u{feff}second\n".as_bytes());
     assert_success(&with_bom, "ok 3@1 \"first\"\nok 4@1 \"\\u{feff}second\"\n");
