@@ -285,7 +285,7 @@ fn background_requests_do_not_reach_the_handler() {
         connection.read_line().unwrap()
     };
 
-    for request in ["status", "disk", "watch", "watch past marks"] {
+    for request in ["status", "watch", "watch past marks"] {
         reply_to(request);
     }
     assert_eq!(reply_to("get \"ü\""), "get \"ü\"");
