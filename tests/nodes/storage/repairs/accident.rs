@@ -96,6 +96,9 @@ fn run_until_damage(cluster: &mut TestCluster, plan: &Plan, writes: &mut Writes,
         cluster.kill(node);
     }
     writes.send(cluster, from_one_to(4, rng), Origin::BeforeDamage);
+
+    // A majority has the last write, but only the plan may decide which node lacks it.
+    cluster.wait_for_equal_logs();
     kill_all(cluster);
 }
 
