@@ -90,6 +90,12 @@ impl<'a> Client<'a> {
             if next == Next::Close {
                 break;
             }
+
+            // Only a connection with a slot can be evicted, which would heal the node in the middle of a story. The
+            // listener's limit on threads still counts this one.
+            if self.heals_on_close {
+                drop(reader.stream().take_slot());
+            }
         }
 
         if self.heals_on_close && !self.has_healed {

@@ -37,7 +37,7 @@ impl<'a> DeadlineReader<'a> {
         self.slot.as_ref()
     }
 
-    /// Takes the connection's slot, for handing the connection over to the HTTP server.
+    /// Takes the connection's slot, to release it, or to hand the connection over to the HTTP server.
     pub fn take_slot(&mut self) -> Option<Slot> {
         self.slot.take()
     }

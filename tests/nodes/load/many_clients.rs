@@ -164,6 +164,29 @@ fn requests_that_wait_for_a_majority_do_not_lock_out_new_clients() {
     assert_eq!(cluster.log_lines_with(leader, "ERROR"), [""; 0]);
 }
 
+#[test]
+#[ignore = "needs prlimit"]
+fn faults_of_a_running_story_survive_a_full_node() {
+    require_open_files(300);
+    let mut cluster = TestCluster::new_stopped(1, &[("FAULTS", "on")]);
+    start_with_file_limit(&mut cluster, 1, LOW_FILE_LIMIT);
+    cluster.wait_for_leader();
+    let mut story = cluster.connect_or_fail(1);
+    for request in ["heal-on-close", "fault timer off"] {
+        assert_eq!(send_request(&mut story, request), "ok fault");
+    }
+
+    let mut clients = Vec::new();
+    for _ in 0..200 {
+        let mut client = cluster.connect_or_fail(1);
+        assert!(send_request(&mut client, "status").starts_with("status node="));
+        clients.push(client);
+    }
+
+    assert_eq!(clients[0].read_line().unwrap(), "", "a newer connection than the story's must have been evicted");
+    assert_eq!(send_request(&mut story, "faults"), "fault timer off");
+}
+
 /// The node must not evict a connection whose XML-RPC call is still pending. Python's XML-RPC client would resend the
 /// call, and the string would be appended twice.
 #[test]
