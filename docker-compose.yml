@@ -19,12 +19,13 @@ x-output: &output
   # Force colours: a person reads the output, although a container's output is not a terminal.
   COLOR: ${COLOR:-always}
   NO_COLOR: ${NO_COLOR:-}
-  MARKS: ${MARKS:-on}
   # The nodes also keep their output in the volume `output`. See "Runs" in client/docs/log.md.
   RUNS_DIR: /output
 
 x-settings: &settings
   <<: *output
+  # The screen is for reading. The output that the nodes keep has the marks that `client verify` needs.
+  MARKS: ${MARKS:-off}
   CLUSTER_SIZE: ${CLUSTER_SIZE:-3}
   ELECTION_TIMEOUT_MS: ${ELECTION_TIMEOUT_MS:-6000-10000}
   HEARTBEAT_INTERVAL_MS: ${HEARTBEAT_INTERVAL_MS:-2000}
@@ -98,7 +99,8 @@ services:
   #
   # Since Compose 2.39, `up` stops showing the output of a manually restarted container, so `watch --restarted` relays
   # that output. Compose 1 shows it itself, so the command skips `watch` if COMPOSE_PROJECT_NAME is unset, as it is in
-  # Compose 1. The container keeps running if `watch` exits.
+  # Compose 1. The container keeps running if `watch` exits. Only `watch` gets MARKS, because commands of `docker exec`
+  # would inherit it.
   #
   # `keep-run-open` makes the run continue while all nodes are stopped.
   lab:
@@ -114,7 +116,7 @@ services:
       - -c
       - |
         client keep-run-open &
-        test -z "${COMPOSE_PROJECT_NAME:-}" || CLUSTER_SIZE="${CLUSTER_SIZE:-3}" client watch --restarted
+        test -z "${COMPOSE_PROJECT_NAME:-}" || CLUSTER_SIZE="${CLUSTER_SIZE:-3}" MARKS="${MARKS:-off}" client watch --restarted
         exec sleep infinity
     healthcheck: { test: ["CMD", "true"] }
 

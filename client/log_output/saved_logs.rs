@@ -32,6 +32,14 @@ pub const LOST_LINES_MESSAGE: &str =
 pub const ENCODING_HELP: &str = "help: Windows PowerShell 5 garbles non-ASCII text in pipes and files. If you used it, \
                                  run the command with | or > again inside cmd /c \"...\"";
 
+/// Explains why output for which [`Logs::has_marks_off`] is true cannot pass.
+pub fn marks_off_message() -> String {
+    format!(
+        "this output has no marks, so lines may be missing; help: check the run that the nodes have kept, with \
+         `{CHECK_COMMAND}`, or `client verify` without Docker"
+    )
+}
+
 /// The log output that a command reads.
 pub enum Input<'a> {
     /// The name `-` means standard input.

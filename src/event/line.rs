@@ -16,8 +16,7 @@ use std::str::FromStr;
 use super::quotes;
 use super::start::{parse_start, write_start};
 use super::template::{
-    TemplateField, consume_literal, consume_one_of, consume_value, parse_element, parse_template, template_fields,
-    write_element,
+    TemplateField, consume_literal, consume_one_of, consume_value, parse_element, template_fields, write_element,
 };
 use crate::event::{Event, EventKind, PeerState, Reason, Source};
 use crate::text::{TextError, TimeOfDay, hex, quote_excerpt};
@@ -148,13 +147,13 @@ event_kinds! {
     "COMMIT" Commit { span } = [span];
     "TRUNCATE" Truncate { first, last, why } = [(first last) ": " why];
 
-    "PEER" Peer { peer, state, why, disk } = [peer " " state ": " (why disk)];
+    "PEER" Peer { peer, state, why, disk } = [peer " " state (why disk)];
     "PEER" Readmitted { peer, by, disk } = [peer " readmitted by " (by disk)];
 
     "SNAPSHOT" Compacted { last, checksum, bytes, entries } =
-        ["made through " last " sum=" checksum ": " bytes " bytes, " entries " entries leave the log"];
+        ["made through " last checksum ": " bytes " bytes, " entries " entries leave the log"];
     "SNAPSHOT" Installed { last, checksum, bytes, from } =
-        ["installed through " last " sum=" checksum " from leader " from ": " bytes " bytes"];
+        ["installed through " last checksum " from leader " from ": " bytes " bytes"];
     "SNAPSHOT" Snapshot { text } = [text];
 
     "CLIENT" Client { text } = [text];
@@ -218,14 +217,22 @@ impl TemplateField for Vec<NodeId> {
 
 /// The log entry that readmits a node after it lost its data, and the node's new disk:
 /// `12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`
-impl TemplateField for (EntryId, DiskId) {
+impl TemplateField for (EntryId, Option<DiskId>) {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (entry, disk) = self;
-        write!(f, "{entry} with disk {disk}: its votes count from t{} on", entry.term + 1)
+        entry.write_to(f)?;
+        if let Some(disk) = disk {
+            write!(f, " with disk {disk}")?;
+        }
+        write!(f, ": its votes count from t{} on", entry.term + 1)
     }
 
-    fn parse_from(text: &mut &str) -> Option<(EntryId, DiskId)> {
-        parse_template!(text, [entry " with disk " disk ": its votes count from t"]);
+    fn parse_from(text: &mut &str) -> Option<(EntryId, Option<DiskId>)> {
+        let entry = EntryId::parse_from(text)?;
+        let has_disk = consume_literal(text, " with disk ").is_some();
+        let disk = if has_disk { Some(DiskId::parse_from(text)?) } else { None };
+
+        consume_literal(text, ": its votes count from t")?;
         // The term is not checked here, because `Event::from_str` formats the event again and compares the lines.
         let _term = Term::parse_from(text)?;
         consume_literal(text, " on")?;
@@ -233,11 +240,14 @@ impl TemplateField for (EntryId, DiskId) {
     }
 }
 
-/// The rest of a PEER line: a reason, optionally followed by the peer's disk, as in `, disk 9f3a01c2d4e5f607`.
+/// The rest of a PEER line: `: ` and a reason, and the peer's disk, as in `, disk 9f3a01c2d4e5f607`. Both are optional.
 impl TemplateField for (Reason, Option<DiskId>) {
     fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (reason, disk) = self;
-        reason.write_to(f)?;
+        if *reason != Reason::NONE {
+            f.write_str(": ")?;
+            reason.write_to(f)?;
+        }
         if let Some(disk) = disk {
             write!(f, ", disk {disk}")?;
         }
@@ -245,7 +255,7 @@ impl TemplateField for (Reason, Option<DiskId>) {
     }
 
     fn parse_from(text: &mut &str) -> Option<(Reason, Option<DiskId>)> {
-        let mut reason_text = std::mem::take(text);
+        let mut reason_text = std::mem::take(text).trim_prefix(": ");
         let mut disk = None;
         if let Some((before, digits)) = reason_text.rsplit_once(", disk ")
             && let Some(id) = hex(digits, 16)

@@ -12,8 +12,8 @@
 //    The first row that matches wins. Each field's type must implement `TemplateField`.
 // 2. Print it with `report`, in `raft/` or `node/raft_loop/`.
 // 3. Give it its JSON in `client/page/event_kinds.rs`. With `kind: "other"`, the page's scripts need no change.
-// 4. Check the catch-all arms, which the compiler does not list: `paint.rs`, `tools/order/cause.rs`, `tools/verify/`,
-//    `client/commands/watch/` and `client/page/causes.rs`.
+// 4. Check the catch-all arms, which the compiler does not list: `brief.rs`, `paint.rs`, `tools/order/cause.rs`,
+//    `tools/verify/`, `client/commands/watch/` and `client/page/causes.rs`.
 // 5. A new topic has at most 10 characters. Add it to `LOG_TOPICS` in `tests/nodes/contract/line_protocol.rs`, to
 //    `LINE_FORMATS` in `tools/play/claims/formats.rs` if stories may check it, and to `FREE_TEXT_TOPICS` in
 //    `quotes.rs` if its free text can quote a string.
@@ -22,6 +22,7 @@
 
 #[doc(hidden)]
 pub mod advice;
+mod brief;
 pub(crate) mod line;
 #[doc(hidden)]
 pub mod mark;
@@ -90,6 +91,8 @@ str_enum! {
 /// - `pre_vote`: true for a pre-vote (a trial vote before the node increases its term), false for a real vote
 /// - `why`: the reason for the event
 /// - `span`: a range of consecutive entries, with the text of the first and the last
+///
+/// In a [brief](Event::brief) event, `checksum` and `disk` are `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventKind {
     /// START `node_1 of 3, election timeout 6-10 s, heartbeat every 2 s`, followed by these optional parts:
@@ -98,14 +101,16 @@ pub enum EventKind {
     /// - `, snapshot through 4@2`
     /// - `, log through 5@2 sum=1f3c09aa`, or `, empty log` for an existing disk without entries
     /// - `, disk 9f3a01c2d4e5f607`: an existing disk (saved output of the first two releases lacks this part)
+    /// - `, marks off`: this line and the following ones are [brief](Event::brief), and have no marks
     Start {
         size: u64,
         settings: StartSettings,
         new_disk: bool,
         snapshot: EntryId,
         last: EntryId,
-        checksum: u32,
+        checksum: Option<u32>,
         disk: Option<DiskId>,
+        marks_off: bool,
     },
     /// STATE `follower -> pre-candidate: no heartbeat for 7.411 s` (the new role is [`Event::role`])
     State { from: Role, why: Reason },
@@ -146,11 +151,11 @@ pub enum EventKind {
     /// PEER `node_3 readmitted by 12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`
     ///
     /// The peer had lost its data. The entry `by` lets it vote again, with its new disk.
-    Readmitted { peer: NodeId, by: EntryId, disk: DiskId },
+    Readmitted { peer: NodeId, by: EntryId, disk: Option<DiskId> },
     /// SNAPSHOT `made through 100@3 sum=1f3c09aa: 2345 bytes, 96 entries leave the log`
-    Compacted { last: EntryId, checksum: u32, bytes: u64, entries: u64 },
+    Compacted { last: EntryId, checksum: Option<u32>, bytes: u64, entries: u64 },
     /// SNAPSHOT `installed through 100@3 sum=1f3c09aa from leader node_1: 2345 bytes`
-    Installed { last: EntryId, checksum: u32, bytes: u64, from: NodeId },
+    Installed { last: EntryId, checksum: Option<u32>, bytes: u64, from: NodeId },
     /// SNAPSHOT, free text
     Snapshot { text: String },
     /// FAULT, free text

@@ -143,6 +143,9 @@ impl From<String> for Reason {
 }
 
 impl Reason {
+    /// For a line that gives no reason.
+    pub(super) const NONE: Reason = Reason::Other(String::new());
+
     /// Returns the number of votes or pre-votes that won a round, and the cluster size.
     pub fn votes(&self) -> Option<(usize, u64)> {
         match self {

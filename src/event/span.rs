@@ -28,8 +28,10 @@ pub enum EntryText {
     Text(Arc<str>),
     /// A string that is too long to show: its prefix, and its full length in bytes.
     Long { start: String, bytes: usize },
-    /// Any other command, formatted in full by [`Command::display_text`], such as `put "a" "cat"`.
+    /// A write to the key/value store, formatted in full by [`Command::display_text`], such as `put "a" "cat"`.
     Formatted(String),
+    /// The command that lets a node vote again after it lost its data: `readmit node_3 disk=9f3a01c2d4e5f607`.
+    Readmit { node: NodeId, disk: Option<DiskId> },
     /// A write to the key/value store that is too long to show: its kind, key, number of values, and total size.
     LongWrite { kind: WriteKind, key: Arc<str>, values: usize, bytes: usize },
 }
@@ -44,7 +46,7 @@ pub struct Span {
     /// The text of the last entry.
     pub last_text: EntryText,
     /// The running checksum of the replicated log up to `last` (`types/checksum.rs`). `None` if the span is a single
-    /// entry that is shown in full.
+    /// entry that is shown in full, and in a [brief](super::Event::brief) event.
     pub checksum: Option<u32>,
 }
 
@@ -66,7 +68,9 @@ impl EntryText {
                 values: write.values.len(),
                 bytes: write.bytes(),
             },
-            Command::Write { .. } | Command::Readmit { .. } => EntryText::Formatted(command.display_text()),
+            Command::Write { .. } => EntryText::Formatted(command.display_text()),
+
+            Command::Readmit { node, disk } => EntryText::Readmit { node: *node, disk: Some(*disk) },
         }
     }
 }
@@ -114,6 +118,8 @@ impl fmt::Display for EntryText {
             EntryText::Text(text) => f.write_str(&quote(text)),
             EntryText::Long { start, bytes } => write!(f, "{}… {bytes} bytes", quote(start)),
             EntryText::Formatted(text) => f.write_str(text),
+            EntryText::Readmit { node, disk: Some(disk) } => write!(f, "readmit {node} disk={disk}"),
+            EntryText::Readmit { node, disk: None } => write!(f, "readmit {node}"),
             EntryText::LongWrite { kind, key, values, bytes } => {
                 write!(f, "{kind} {}… {values} strings {bytes} bytes", quote(key))
             }
@@ -139,14 +145,13 @@ impl TemplateField for EntryText {
     }
 }
 
-/// Parses `readmit node_3 disk=9f3a01c2d4e5f607`, the command that lets a node vote again after it lost its data.
+/// Parses `readmit node_3`, optionally followed by ` disk=9f3a01c2d4e5f607`.
 fn parse_readmit(text: &mut &str) -> Option<EntryText> {
-    let input = *text;
-    consume_literal(text, "readmit ")?;
-    NodeId::parse_from(text)?;
-    consume_literal(text, " disk=")?;
-    DiskId::parse_from(text)?;
-    Some(consumed_words(input, text))
+    parse_template!(text, ["readmit " node]);
+
+    let has_disk = consume_literal(text, " disk=").is_some();
+    let disk = if has_disk { Some(DiskId::parse_from(text)?) } else { None };
+    Some(EntryText::Readmit { node, disk })
 }
 
 /// Parses `"SET 5"`, or the abbreviated form `"how it starts"… 65536 bytes`.
@@ -180,13 +185,9 @@ fn parse_write(text: &mut &str) -> Option<EntryText> {
         consume_literal(text, " ")?;
         consume_string(text)?;
     }
-    Some(consumed_words(input, text))
-}
 
-/// Returns the part of `input` that a parser has consumed, as [`EntryText::Formatted`]. `rest` is the unconsumed part.
-fn consumed_words(input: &str, rest: &str) -> EntryText {
-    let consumed_len = input.len() - rest.len();
-    EntryText::Formatted(input[..consumed_len].to_owned())
+    let consumed_len = input.len() - text.len();
+    Some(EntryText::Formatted(input[..consumed_len].to_owned()))
 }
 
 /// `2@1 "SET 5"`, or `102@3..165@3 64 entries "first" … "last" sum=1f3c09aa`
@@ -202,11 +203,7 @@ impl fmt::Display for Span {
             write!(f, "{count} entries {} … ", self.first_text)?;
         }
         write!(f, "{}", self.last_text)?;
-
-        if let Some(checksum) = self.checksum {
-            write!(f, " sum={checksum:08x}")?;
-        }
-        Ok(())
+        self.checksum.write_to(f)
     }
 }
 
@@ -233,8 +230,7 @@ impl TemplateField for Span {
             last_text = EntryText::parse_from(text)?;
         }
 
-        let has_sum = consume_literal(text, " sum=").is_some();
-        let checksum = if has_sum { Some(u32::parse_from(text)?) } else { None };
+        let checksum = TemplateField::parse_from(text)?;
         Some(Span { first, last, first_text, last_text, checksum })
     }
 }

@@ -19,7 +19,9 @@ use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 /// Formats the text of `node`'s START line: the settings, then the contents of the data directory. Absent parts are
 /// omitted. Writes nothing if `kind` is another variant.
 pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk } = kind else { return Ok(()) };
+    let EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk, marks_off } = kind else {
+        return Ok(());
+    };
 
     write!(f, "{node} of {size}, ")?;
     // `String::write_to` escapes control characters, so that the settings cannot break the line.
@@ -39,7 +41,8 @@ pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter
 
     let has_entries = last.index > 0;
     if has_entries {
-        write!(f, ", log through {last} sum={checksum:08x}")?;
+        write!(f, ", log through {last}")?;
+        checksum.write_to(f)?;
     } else if !*new_disk {
         f.write_str(", empty log")?;
     }
@@ -47,6 +50,10 @@ pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter
     // The id of a new disk is already written above.
     if !*new_disk && let Some(disk) = disk {
         write!(f, ", disk {disk}")?;
+    }
+
+    if *marks_off {
+        f.write_str(", marks off")?;
     }
     Ok(())
 }
@@ -64,7 +71,8 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     let mut disk = None;
     let mut snapshot = EntryId::ZERO;
     let mut last = EntryId::ZERO;
-    let mut checksum = 0;
+    let mut checksum = None;
+    let mut marks_off = false;
 
     // The settings also contain commas, so parse the optional parts from the end, until only the settings remain.
     while let Some((before, part)) = text.rsplit_once(", ") {
@@ -79,8 +87,9 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
             snapshot = EntryId::parse_from(&mut id)?;
         } else if let Some(mut rest) = part.strip_prefix("log through ") {
             last = EntryId::parse_from(&mut rest)?;
-            consume_literal(&mut rest, " sum=")?;
-            checksum = u32::parse_from(&mut rest)?;
+            checksum = TemplateField::parse_from(&mut rest)?;
+        } else if part == "marks off" {
+            marks_off = true;
         } else if part != "empty log" {
             // This part belongs to the settings.
             break;
@@ -90,8 +99,9 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     let settings = StartSettings::from(String::parse_from(&mut text)?);
 
     let is_valid_size = (1..=MAX_CLUSTER_SIZE).contains(&size);
-    if !is_valid_size || snapshot > last {
+    let is_truncated = last.index > 0 && checksum.is_none() && !marks_off;
+    if !is_valid_size || is_truncated || snapshot > last {
         return None;
     }
-    Some(EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk })
+    Some(EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk, marks_off })
 }

@@ -262,8 +262,6 @@ pub(super) use {parse_element, parse_template, template_fields, template_table, 
 template_fields! {
     u64: "{}", |text| number(consume_word(text));
     usize: "{}", |text| u64::parse_from(text)?.try_into().ok();
-    // The only `u32` in templates is the checksum of the replicated log.
-    u32: "{:08x}", |text| parse_checksum(consume_word(text));
     NodeId: "{}", |text| parse_node_id(consume_word(text));
     // `parse_entry_id` requires an index and a term of at least 1.
     EntryId: "{}", |text| parse_entry_id(consume_word(text));
@@ -286,6 +284,25 @@ impl TemplateField for (usize, u64) {
             return None;
         }
         Some((count, size))
+    }
+}
+
+/// The checksum of the replicated log, with the space before it: ` sum=1f3c09aa`. `None` is printed as nothing.
+impl TemplateField for Option<u32> {
+    fn write_to(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Some(checksum) => write!(f, " sum={checksum:08x}"),
+            None => Ok(()),
+        }
+    }
+
+    fn parse_from(text: &mut &str) -> Option<Option<u32>> {
+        if consume_literal(text, " sum=").is_none() {
+            return Some(None);
+        }
+
+        let checksum = parse_checksum(consume_word(text))?;
+        Some(Some(checksum))
     }
 }
 

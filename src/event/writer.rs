@@ -8,7 +8,7 @@
 
 use std::fmt::Write;
 
-use super::mark::Marker;
+use super::mark::{Mark, Marker};
 use super::{Event, paint};
 use crate::types::{Role, Term};
 
@@ -48,18 +48,35 @@ impl LineWriter {
 
     /// Formats the next line, including its newline.
     pub(crate) fn line(&mut self, event: &Event) -> &str {
+        self.format(event);
+        let mark = self.marker.next(&self.line);
+        self.finish(event, Some(mark))
+    }
+
+    /// Formats the [brief](Event::brief) form of a line, including its newline. It has no mark, and is not counted.
+    pub(crate) fn brief_line(&mut self, event: &Event) -> &str {
+        self.format(&event.brief());
+        self.finish(event, None)
+    }
+
+    /// Fills `line` with the columns and the text.
+    fn format(&mut self, event: &Event) {
         self.update_columns(event);
         self.line.clone_from(&self.column_text);
         // Writing to a String cannot fail.
         let _ = write!(self.line, "{}", event.text());
+    }
 
-        let mark = self.marker.next(&self.line);
+    /// Adds the colours, the mark and the newline to `line`.
+    fn finish(&mut self, event: &Event, mark: Option<Mark>) -> &str {
         if self.use_colors {
             let mut colored = String::with_capacity(self.line.capacity());
-            paint::push_with_mark(&mut colored, event, &self.line, Some(mark));
+            paint::push_with_mark(&mut colored, event, &self.line, mark);
             self.line = colored;
-        } else {
+        } else if let Some(mark) = mark {
             let _ = writeln!(self.line, " {mark}");
+        } else {
+            self.line.push('\n');
         }
         &self.line
     }
@@ -80,15 +97,4 @@ impl LineWriter {
         self.column_text.clear();
         let _ = write!(self.column_text, "{}", event.columns());
     }
-}
-
-/// Removes the marks from lines of a [`LineWriter`]. A mark and its colour codes are the last word of each line.
-pub(crate) fn without_marks(lines: &[u8]) -> Vec<u8> {
-    let mut unmarked = Vec::with_capacity(lines.len());
-    for line in lines.split_inclusive(|byte| *byte == b'\n') {
-        let last_space = line.iter().rposition(|byte| *byte == b' ').unwrap_or(0);
-        unmarked.extend(&line[..last_space]);
-        unmarked.push(b'\n');
-    }
-    unmarked
 }

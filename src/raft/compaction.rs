@@ -87,6 +87,11 @@ impl Raft {
         }
 
         let entries = new_base - old_base;
-        self.report(EventKind::Compacted { last: meta.last, checksum: meta.checksum, bytes: meta.bytes, entries });
+        self.report(EventKind::Compacted {
+            last: meta.last,
+            checksum: Some(meta.checksum),
+            bytes: meta.bytes,
+            entries,
+        });
     }
 }

@@ -27,8 +27,9 @@ impl Raft {
             new_disk: self.config.new_disk,
             snapshot: self.log.base(),
             last,
-            checksum: self.log.checksum(last.index),
+            checksum: (last.index > 0).then(|| self.log.checksum(last.index)),
             disk: Some(self.config.disk),
+            marks_off: false,
         });
     }
 

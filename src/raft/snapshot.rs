@@ -202,7 +202,7 @@ impl Raft {
 
         // The snapshot gets one line, in place of a COMMIT line for each of its entries.
         self.reporting.reported_commit = last.index;
-        self.report(EventKind::Installed { last, checksum, bytes, from: leader });
+        self.report(EventKind::Installed { last, checksum: Some(checksum), bytes, from: leader });
 
         // Extension (`trust.rs`): merges the snapshot's ids with those that this node knows.
         let new_identity = self.config.rules.installed_identity(self.identity(), identity);

@@ -105,7 +105,7 @@ pub(super) const SETTINGS: [Setting; 14] = [
         variable: "MARKS",
         placeholder: "on|off",
         default: "on",
-        help: "End each line with a checksum such as #17zena, for `client verify`",
+        help: "Print the checksums, such as #17zena, and disk IDs for `client verify`",
     },
     Setting {
         flag: "--runs-dir",

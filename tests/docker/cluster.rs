@@ -43,7 +43,7 @@ pub fn capture_output(command: &mut Command) -> Output {
     command.output().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"))
 }
 
-/// Returns a command that inherits none of the variables that docker-compose.yml reads, as in `${MARKS:-on}`.
+/// Returns a command that inherits none of the variables that docker-compose.yml reads, as in `${MARKS:-off}`.
 fn command_without_settings(program: &str) -> Command {
     let mut command = Command::new(program);
     for reference in include_str!("../../docker-compose.yml").split("${").skip(1) {

@@ -40,8 +40,7 @@ fn top_level_has_only_expected_files() {
     );
 }
 
-/// Scripts rely on the nodes' defaults. Nor may `.env` offer `MARKS=off`, because `client verify` can report no run
-/// without marks as FAIL.
+/// Scripts rely on the nodes' defaults.
 #[test]
 #[ignore = "needs git and a checkout"]
 fn env_file_changes_no_default_and_offers_only_pre_vote() {

@@ -4,7 +4,7 @@
 //! statement of the line wrong, such as the candidate in a line about a granted vote.
 //!
 //! In the example lines below, `5@2` is the entry with index 5 and term 2. `sum=` is a checksum of the Raft log, and
-//! is falsified by inverting its bits: `!checksum`.
+//! is falsified by inverting its bits.
 
 use crate::event::{EntryText, Event, EventKind, Source, Span};
 use crate::types::{EntryId, NodeId};
@@ -36,7 +36,9 @@ pub fn falsifications(event: &Event) -> Vec<Falsification> {
 
 /// `START node_1 of 3, …, snapshot through 4@2, log through 7@2 sum=1f3c09aa`
 fn falsify_start(kind: EventKind) -> Vec<NamedKind> {
-    let EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk } = kind else { return Vec::new() };
+    let EventKind::Start { size, settings, new_disk, snapshot, last, checksum, disk, marks_off } = kind else {
+        return Vec::new();
+    };
     // The log can be shortened, or the snapshot extended, only if there is an entry after the snapshot.
     if last.index <= snapshot.index {
         return Vec::new();
@@ -46,11 +48,28 @@ fn falsify_start(kind: EventKind) -> Vec<NamedKind> {
     let earlier_last = EntryId::new(last.index - 1, last.term);
     let later_snapshot = EntryId::new(snapshot.index + 1, last.term);
 
-    let wrong_last =
-        EventKind::Start { last: earlier_last, snapshot, checksum, size, settings: settings.clone(), new_disk, disk };
-    let wrong_sum =
-        EventKind::Start { checksum: !checksum, snapshot, last, size, settings: settings.clone(), new_disk, disk };
-    let wrong_snapshot = EventKind::Start { snapshot: later_snapshot, last, checksum, size, settings, new_disk, disk };
+    let wrong_last = EventKind::Start {
+        last: earlier_last,
+        snapshot,
+        checksum,
+        size,
+        settings: settings.clone(),
+        new_disk,
+        disk,
+        marks_off,
+    };
+    let wrong_sum = EventKind::Start {
+        checksum: invert(checksum),
+        snapshot,
+        last,
+        size,
+        settings: settings.clone(),
+        new_disk,
+        disk,
+        marks_off,
+    };
+    let wrong_snapshot =
+        EventKind::Start { snapshot: later_snapshot, last, checksum, size, settings, new_disk, disk, marks_off };
     vec![("last", wrong_last), ("sum", wrong_sum), ("snapshot", wrong_snapshot)]
 }
 
@@ -134,11 +153,11 @@ fn falsify_snapshot(kind: EventKind) -> Vec<NamedKind> {
     match kind {
         // `SNAPSHOT made through 4@1 sum=842536c7: 320 bytes, 4 entries leave the log`
         EventKind::Compacted { last, checksum, bytes, entries } => {
-            facts.push(("sum", EventKind::Compacted { last, checksum: !checksum, bytes, entries }));
+            facts.push(("sum", EventKind::Compacted { last, checksum: invert(checksum), bytes, entries }));
         }
         // `SNAPSHOT installed through 4@1 sum=842536c7 from leader node_1: 320 bytes`
         EventKind::Installed { last, checksum, bytes, from } => {
-            facts.push(("sum", EventKind::Installed { last, checksum: !checksum, bytes, from }));
+            facts.push(("sum", EventKind::Installed { last, checksum: invert(checksum), bytes, from }));
             for wrong_node in other_nodes(from) {
                 facts.push(("from", EventKind::Installed { last, checksum, bytes, from: wrong_node }));
             }
@@ -181,4 +200,8 @@ fn other_nodes(node: NodeId) -> impl Iterator<Item = NodeId> {
 
 fn next_id(id: EntryId) -> EntryId {
     EntryId::new(id.index + 1, id.term)
+}
+
+fn invert(checksum: Option<u32>) -> Option<u32> {
+    checksum.map(|bits| !bits)
 }

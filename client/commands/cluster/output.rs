@@ -105,9 +105,7 @@ impl FullLines {
         if self.shows_marks {
             line.write_to(&mut self.text, self.colors);
         } else {
-            let mut unmarked_line = line.clone();
-            unmarked_line.remove_mark();
-            unmarked_line.write_to(&mut self.text, self.colors);
+            line.brief().write_to(&mut self.text, self.colors);
         }
     }
 

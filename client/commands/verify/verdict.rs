@@ -16,6 +16,7 @@ use raft_lab::verify::logs::{Logs, Verdict, Verdicts};
 use raft_lab::verify::property::Property;
 
 use super::{checklist, holes};
+use crate::log_output::saved_logs::marks_off_message;
 
 /// The properties that must not be `NotSeen` for a run to pass, each with the reason to give otherwise.
 const REQUIRED_PROPERTIES: [(Property, &str); 3] = [
@@ -69,6 +70,9 @@ impl fmt::Display for OverallVerdict {
 pub fn judge_run(logs: &Logs, results: &Verdicts) -> OverallVerdict {
     if let Some(explanation) = explain_violations(results) {
         return OverallVerdict { outcome: Outcome::Fail, explanation };
+    }
+    if logs.has_marks_off() {
+        return OverallVerdict { outcome: Outcome::Incomplete, explanation: marks_off_message() };
     }
     if let Some(explanation) = explain_inconclusive_properties(results) {
         return OverallVerdict { outcome: Outcome::Incomplete, explanation };
@@ -126,9 +130,14 @@ fn list_missing_evidence(logs: &Logs, results: &Verdicts) -> Vec<String> {
 }
 
 /// Returns a warning to append to the verdict if any line lacks a valid mark, and an empty string otherwise.
-pub fn unverified_lines_warning(logs: &Logs) -> &'static str {
-    let all_have_valid_marks = logs.lines.iter().all(|line| line.is_verified);
-    if all_have_valid_marks { "" } else { "; lines without a valid mark may be incomplete or edited" }
+pub fn unverified_lines_warning(logs: &Logs) -> String {
+    if logs.has_marks_off() {
+        format!("; {}", marks_off_message())
+    } else if logs.lines.iter().all(|line| line.is_verified) {
+        String::new()
+    } else {
+        "; lines without a valid mark may be incomplete or edited".to_string()
+    }
 }
 
 /// Returns the verdict on input that contains several runs. `outcomes` has one element per run.

@@ -105,7 +105,6 @@ fn choose_format(only_restarted: bool) -> Format {
 
     if only_restarted {
         // These lines appear among the nodes' own output in Compose, so they follow the nodes' settings.
-        // A mark is the line number and checksum at the end of a line.
         let omits_marks = env::var("MARKS").is_ok_and(|marks| marks == "off");
         return Format::FullLines { colors: palette::nodes_use_colors(), omits_marks };
     }

@@ -24,7 +24,7 @@ const SLOW_PIPE_THRESHOLD: Duration = Duration::from_secs(3);
 pub enum Format {
     /// Condensed rows, for a terminal.
     ShortRows(Box<LiveRows>),
-    /// The lines as the nodes have logged them. A *mark* is the line number and checksum at the end of a line.
+    /// The lines as the nodes have logged them. `omits_marks` makes them [brief](WatchedLine::brief).
     FullLines { colors: bool, omits_marks: bool },
 }
 
@@ -157,7 +157,7 @@ impl Printer {
                 let mut text = String::new();
                 for line in lines {
                     if *omits_marks {
-                        line.remove_mark();
+                        *line = line.brief();
                     }
                     line.write_to(&mut text, *colors);
                 }

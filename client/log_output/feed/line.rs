@@ -54,9 +54,14 @@ impl WatchedLine {
         self.event.as_ref().is_some_and(|event| event.kind.is_heartbeat())
     }
 
-    pub fn remove_mark(&mut self) {
-        let len_without_mark = Mark::strip(&self.text).len();
-        self.text.truncate(len_without_mark);
+    /// Returns the line as a screen with `MARKS=off` shows it.
+    pub fn brief(&self) -> WatchedLine {
+        let Some(event) = &self.event else {
+            return WatchedLine { text: Mark::strip(&self.text).to_string(), event: None };
+        };
+
+        let event = event.brief().into_owned();
+        WatchedLine { text: event.to_string(), event: Some(Arc::new(event)) }
     }
 
     /// Appends the line and a newline to `output`. Only a line with an event can be coloured.

@@ -1,5 +1,4 @@
-//! The buffer of log output. Its readers are standard output, the file of the run, and the *watchers* (clients that
-//! stream the output).
+//! The buffer of log output. Its readers are the file of the run, and the *watchers* (clients that stream the output).
 //!
 //! The buffer retains all unread lines. It also retains the most recent lines as *history*, which a new watcher may
 //! request.
@@ -10,9 +9,8 @@ use crate::node::limits::{HISTORY_BYTES, MAX_OUTPUT_FILE_LAG, MAX_WATCHER_LAG, M
 
 /// Identifies a reader. Later watchers have higher numbers.
 pub type ReaderId = u64;
-pub const STDOUT: ReaderId = 0;
-pub const FILE: ReaderId = 1;
-const FIRST_WATCHER: ReaderId = 2;
+pub const FILE: ReaderId = 0;
+const FIRST_WATCHER: ReaderId = 1;
 
 /// Room for the history, and for as many bytes of new lines.
 const USUAL_CAPACITY: usize = 2 * HISTORY_BYTES;
@@ -42,7 +40,7 @@ impl LineBuffer {
         LineBuffer {
             text: VecDeque::with_capacity(USUAL_CAPACITY),
             start: 0,
-            positions: BTreeMap::from([(STDOUT, 0)]),
+            positions: BTreeMap::new(),
             next_watcher_id: FIRST_WATCHER,
             history_bytes: STARTUP_HISTORY_BYTES,
         }
@@ -84,7 +82,12 @@ impl LineBuffer {
 
     /// Adds the reader if necessary.
     pub fn place_at_end(&mut self, reader: ReaderId) {
-        self.positions.insert(reader, self.position_at(self.text.len()));
+        self.positions.insert(reader, self.end());
+    }
+
+    /// Returns the position after the last line.
+    pub fn end(&self) -> u64 {
+        self.position_at(self.text.len())
     }
 
     pub fn remove(&mut self, reader: ReaderId) {
@@ -119,15 +122,11 @@ impl LineBuffer {
     }
 
     /// Removes the readers that are too far behind, and the lines that no reader needs.
-    fn trim(&mut self) {
-        let end = self.position_at(self.text.len());
+    pub fn trim(&mut self) {
+        let end = self.end();
         self.positions.retain(|reader, position| {
-            let lag = end - *position;
-            match *reader {
-                STDOUT => true,
-                FILE => lag <= MAX_OUTPUT_FILE_LAG as u64,
-                _ => lag <= MAX_WATCHER_LAG as u64,
-            }
+            let max_lag = if *reader == FILE { MAX_OUTPUT_FILE_LAG } else { MAX_WATCHER_LAG };
+            end - *position <= max_lag as u64
         });
 
         let mut first_needed = self.history_offset();
@@ -183,7 +182,8 @@ mod tests {
     fn each_reader_gets_every_line_exactly_once() {
         let (mut buffer, mut random) = (LineBuffer::new(), Random::from_seed(1));
         let (mut written, mut read) = (String::new(), [Vec::new(), Vec::new()]);
-        let readers = [STDOUT, buffer.add_watcher(false).0];
+        buffer.place_at_end(FILE);
+        let readers = [FILE, buffer.add_watcher(false).0];
         for number in 0..20_000 {
             let line = format!("{number} {}\n", "é".repeat(random.below(200) as usize));
             buffer.push(&line);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_watcher_is_removed_but_standard_output_never() {
+    fn slow_watcher_is_removed() {
         let mut buffer = LineBuffer::new();
         buffer.end_startup();
         let [slow, fast] = [(); 2].map(|()| buffer.add_watcher(false).0);
@@ -217,10 +217,9 @@ mod tests {
             assert_eq!(read_all(&mut buffer, fast).as_ref(), Some(&line));
         }
         assert_eq!(read_all(&mut buffer, slow), None);
-        assert_eq!(read_all(&mut buffer, STDOUT).map(|text| text.len()), Some(count * 1024));
         assert!(buffer.text.capacity() <= 2 * HISTORY_BYTES);
         buffer.place_at_end(FILE);
         (0..MAX_WATCHERS).for_each(|_| _ = buffer.add_watcher(false));
-        assert_eq!([fast, STDOUT, FILE].map(|reader| read_all(&mut buffer, reader).is_some()), [false, true, true]);
+        assert_eq!([fast, FILE].map(|reader| read_all(&mut buffer, reader).is_some()), [false, true]);
     }
 }

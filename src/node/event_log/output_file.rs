@@ -12,7 +12,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 
 use super::buffer::FILE;
-use super::reader::{OutputReader, SharedLog};
+use super::reader::{OutputReader, SharedLog, Source};
 use crate::node::limits::{OUTPUT_FILE_TIMEOUT, SMALL_STACK};
 use crate::node::threads::{fatal, spawn};
 use crate::runs::{self, OpenRun, PartWriter, Run, RunsDir};
@@ -47,7 +47,7 @@ impl OutputFile {
     pub(super) fn start(settings: &Settings, log: &Arc<SharedLog>) -> Result<Option<OutputFile>, String> {
         let Some(runs_dir) = &settings.runs_dir else { return Ok(None) };
 
-        let mut reader = OutputReader::new(log, FILE);
+        let mut reader = OutputReader::new(log, Source::Buffer(FILE));
         reader.skip_to_end();
 
         let progress = Arc::new(Progress::default());
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn disk_that_hangs_too_long_loses_lines_and_the_run_says_so() {
         let dir = TempDir::new();
-        let log = Arc::new(SharedLog::new(false, Clock::start()));
+        let log = Arc::new(SharedLog::new(false, true, Clock::start()));
         let push = |text: String| {
             let kind = EventKind::Client { text };
             log.push(Event { at: Duration::ZERO, node: NodeId(1), term: 0, role: Role::Follower, kind });

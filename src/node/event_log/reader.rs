@@ -1,12 +1,13 @@
-//! Hands the lines from the thread that logs them to the *readers*: the threads that take them from the buffer, for
-//! standard output, for the file, or for a watcher.
+//! Hands the lines from the thread that logs them to the *readers*: the threads that take them for standard output, for
+//! the file, or for a watcher.
 
+use std::mem;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread;
 use std::time::Duration;
 
-use super::buffer::{LineBuffer, ReaderId};
+use super::buffer::{LineBuffer, ReaderId, ReaderProgress};
 use crate::event::Event;
 use crate::event::writer::LineWriter;
 use crate::node::clock::Clock;
@@ -35,7 +36,12 @@ pub(super) struct SharedLog {
 struct Output {
     /// Formats an event as a line.
     writer: LineWriter,
+    /// The full lines, with their marks.
     buffer: LineBuffer,
+    /// The lines that the reader for standard output has not taken yet.
+    stdout_lines: Vec<u8>,
+    /// If false, standard output gets [brief](Event::brief) lines.
+    stdout_has_marks: bool,
     timestamps: Timestamps,
     /// Whether a reader is waiting on [`SharedLog::has_lines`].
     has_waiter: bool,
@@ -49,10 +55,17 @@ struct Timestamps {
     last_event_at: Duration,
 }
 
+/// Where a reader takes its lines from.
+#[derive(Clone, Copy)]
+pub(super) enum Source {
+    Stdout,
+    Buffer(ReaderId),
+}
+
 /// Reads the lines for standard output, for the file, or for one watcher.
 pub struct OutputReader {
     shared: Arc<SharedLog>,
-    id: ReaderId,
+    source: Source,
     position: u64,
     /// Detects a burst of reads, which indicates high load.
     burst: BurstDetector,
@@ -61,10 +74,12 @@ pub struct OutputReader {
 }
 
 impl SharedLog {
-    pub fn new(with_colors: bool, clock: Clock) -> SharedLog {
+    pub fn new(with_colors: bool, stdout_has_marks: bool, clock: Clock) -> SharedLog {
         let output = Output {
             writer: LineWriter::new(with_colors),
             buffer: LineBuffer::new(),
+            stdout_lines: Vec::new(),
+            stdout_has_marks,
             timestamps: Timestamps { wall_clock: clock, last_event_at: Duration::ZERO },
             has_waiter: false,
         };
@@ -101,10 +116,28 @@ impl SharedLog {
 }
 
 impl Output {
-    /// Formats an event, and appends its line to the buffer.
+    /// Formats an event, and adds its line for all readers.
     fn push(&mut self, event: &Event) {
-        let line = self.writer.line(event);
-        self.buffer.push(line);
+        let full_line = self.writer.line(event);
+        self.buffer.push(full_line);
+
+        let stdout_line = if self.stdout_has_marks { full_line } else { self.writer.brief_line(event) };
+        self.stdout_lines.extend(stdout_line.as_bytes());
+    }
+
+    /// Fills the empty vector `lines` with a reader's next lines. Returns `None` if the reader was evicted.
+    fn read(&mut self, source: Source, lines: &mut Vec<u8>) -> Option<ReaderProgress> {
+        match source {
+            Source::Buffer(id) => self.buffer.read(id, EVENT_READ_BYTES, lines),
+            Source::Stdout => {
+                // Release the memory of a past burst, also if the buffer has no reader.
+                lines.shrink_to(EVENT_READ_BYTES);
+                self.buffer.trim();
+
+                mem::swap(lines, &mut self.stdout_lines);
+                Some(ReaderProgress { position: self.buffer.end(), has_caught_up: true })
+            }
+        }
     }
 }
 
@@ -123,10 +156,10 @@ impl Timestamps {
 }
 
 impl OutputReader {
-    pub(super) fn new(shared: &Arc<SharedLog>, id: ReaderId) -> OutputReader {
+    pub(super) fn new(shared: &Arc<SharedLog>, source: Source) -> OutputReader {
         OutputReader {
             shared: shared.clone(),
-            id,
+            source,
             position: 0,
             burst: BurstDetector::new(BURST_READS, BURST_GAP),
             should_sleep: false,
@@ -139,21 +172,23 @@ impl OutputReader {
         // If there were too many watchers, the oldest one has been evicted. Wake it, so that it exits.
         shared.has_lines.notify_all();
 
-        let reader = OutputReader::new(shared, id);
+        let reader = OutputReader::new(shared, Source::Buffer(id));
         (reader, history_lines)
     }
 
     /// Continues with the next line that is added, even if this reader was evicted.
     pub(super) fn skip_to_end(&mut self) {
-        self.shared.lock_output().buffer.place_at_end(self.id);
+        if let Source::Buffer(id) = self.source {
+            self.shared.lock_output().buffer.place_at_end(id);
+        }
     }
 
-    /// Returns how many bytes the log output has up to the end of the last read.
+    /// Returns how many bytes the full lines have up to the end of the last read.
     pub(super) fn position(&self) -> u64 {
         self.position
     }
 
-    /// Waits for new lines and stores them in `lines`, including their marks and any color codes.
+    /// Waits for new lines and stores them in `lines`, including any color codes.
     /// Returns `false` if this reader was evicted, either because it was too slow or to make room for a newer watcher.
     pub fn read(&mut self, lines: &mut Vec<u8>) -> bool {
         if self.should_sleep {
@@ -163,7 +198,7 @@ impl OutputReader {
 
         let mut output = self.shared.lock_output();
         let progress = loop {
-            let Some(progress) = output.buffer.read(self.id, EVENT_READ_BYTES, lines) else { return false };
+            let Some(progress) = output.read(self.source, lines) else { return false };
             if !lines.is_empty() {
                 break progress;
             }
@@ -188,6 +223,8 @@ impl OutputReader {
 
 impl Drop for OutputReader {
     fn drop(&mut self) {
-        self.shared.lock_output().buffer.remove(self.id);
+        if let Source::Buffer(id) = self.source {
+            self.shared.lock_output().buffer.remove(id);
+        }
     }
 }

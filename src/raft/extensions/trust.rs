@@ -219,7 +219,7 @@ impl Raft {
 
         self.output.records.push(Record::Identity(self.identity().clone()));
         for (peer, disk) in readmitted_nodes {
-            self.report(EventKind::Readmitted { peer, by: disk.readmitted_by, disk: disk.id });
+            self.report(EventKind::Readmitted { peer, by: disk.readmitted_by, disk: Some(disk.id) });
             self.reset_progress(peer);
         }
 

@@ -176,8 +176,8 @@ fn whole_text_of_single_entry(event: &Event) -> Option<&EntryText> {
     if first == last && shows_whole_command(last_text) { Some(last_text) } else { None }
 }
 
-/// Returns true for an appended string (`Text`) or another command (`Formatted`) that is shown in full. The remaining
-/// cases are a no-op, and a long command that is abbreviated.
+/// Returns true for a command that is shown in full. The remaining cases are a no-op, and a long command that is
+/// abbreviated.
 fn shows_whole_command(text: &EntryText) -> bool {
-    matches!(text, EntryText::Text(_) | EntryText::Formatted(_))
+    matches!(text, EntryText::Text(_) | EntryText::Formatted(_) | EntryText::Readmit { .. })
 }

@@ -43,17 +43,19 @@ impl Contents {
         }
 
         let checksum = match span.checksum {
-            Some(logged_checksum) => logged_checksum,
+            Some(logged_checksum) => Some(logged_checksum),
             None => {
                 let prev_checksum = self.checksum_before(span.first, terms)?;
-                checksum_after(prev_checksum, span)?
+                checksum_after(prev_checksum, span)
             }
         };
         self.record_checksum(line, span.last, checksum)
     }
 
-    /// Records the checksum of the log through `entry`, and returns a violation if an earlier line has a different one.
-    pub fn record_checksum(&mut self, line: &SharedEvent, entry: EntryId, checksum: u32) -> Option<Violation> {
+    /// Records the checksum of the log through `entry`, if it is known. Returns a violation if an earlier line has a
+    /// different one.
+    pub fn record_checksum(&mut self, line: &SharedEvent, entry: EntryId, checksum: Option<u32>) -> Option<Violation> {
+        let checksum = checksum?;
         let earlier = self.checksums.entry(entry).or_insert_with(|| Logged::new(checksum, line));
         if earlier.value == checksum {
             return None;
@@ -94,20 +96,25 @@ impl Contents {
 /// Returns the checksum of a log through `span`, given the checksum of the entries before it. Returns `None` if the
 /// line shows neither the checksum nor all that is needed to compute it.
 pub fn checksum_after(prev_checksum: u32, span: &Span) -> Option<u32> {
-    if span.checksum.is_some() {
+    let is_range = span.first != span.last;
+    if span.checksum.is_some() || is_range {
         return span.checksum;
     }
 
-    // Without a checksum, the span is a single entry.
+    let readmit_text;
     let content = match &span.last_text {
         EntryText::Noop => Content::Noop,
         EntryText::Text(text) => Content::Text(text),
-        // `Formatted` is any other command, such as a key/value write. Its checksum covers the text with its escapes.
-        // The first release did not escape some characters, so with one of them the checksum depends on the release.
+        // The checksum of a key/value write covers the text with its escapes. The first release did not escape some
+        // characters, so with one of them the checksum depends on the release.
         EntryText::Formatted(command) if differs_from_legacy_quoting(command) => return None,
         EntryText::Formatted(command) => Content::Formatted(command),
+        EntryText::Readmit { disk: Some(_), .. } => {
+            readmit_text = span.last_text.to_string();
+            Content::Formatted(&readmit_text)
+        }
         // The line shows only a part of the text.
-        EntryText::Long { .. } | EntryText::LongWrite { .. } => return None,
+        EntryText::Long { .. } | EntryText::LongWrite { .. } | EntryText::Readmit { disk: None, .. } => return None,
     };
     Some(chain(prev_checksum, span.last, content))
 }

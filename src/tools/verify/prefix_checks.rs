@@ -14,7 +14,7 @@ use super::evidence::{Logged, SharedEvent, contradiction};
 use super::prefix_tree::{Prefix, PrefixTree};
 use super::property::{Property, Violation};
 use crate::event::{EventKind, Source, Span};
-use crate::types::{NodeId, Term};
+use crate::types::{EntryId, NodeId, Term};
 
 /// The log of a running node. `None` means unknown.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,9 +68,8 @@ impl PrefixChecks {
 
         match &line.kind {
             EventKind::Start { snapshot, last, checksum, .. } => {
-                let log = if last.index == 0 { Prefix::EMPTY } else { Prefix { last: *last, checksum: *checksum } };
-                new.stored = Some(log);
-                new.committed = self.tree.prefix_through(log, snapshot.index);
+                new.stored = prefix_of(*last, *checksum);
+                new.committed = new.stored.and_then(|log| self.tree.prefix_through(log, snapshot.index));
             }
             EventKind::Append { span, source } => {
                 let parent = parent_of(span, old.stored);
@@ -89,9 +88,8 @@ impl PrefixChecks {
                 self.record_commit(line, parent, new.committed);
             }
             EventKind::Installed { last, checksum, .. } => {
-                let snapshot = Prefix { last: *last, checksum: *checksum };
-                new.stored = self.log_after_install(old.stored, snapshot);
-                new.committed = Some(snapshot);
+                new.committed = prefix_of(*last, *checksum);
+                new.stored = new.committed.and_then(|snapshot| self.log_after_install(old.stored, snapshot));
                 self.record_commit(line, None, new.committed);
             }
             _ => return,
@@ -103,7 +101,7 @@ impl PrefixChecks {
     /// Returns the prefix that consists of `parent` and `span`, if its checksum is known.
     fn extend(&mut self, parent: Option<Prefix>, span: &Span) -> Option<Prefix> {
         let Some(parent) = parent else {
-            return Some(Prefix { last: span.last, checksum: span.checksum? });
+            return prefix_of(span.last, span.checksum);
         };
 
         let prefix = Prefix { last: span.last, checksum: checksum_after(parent.checksum, span)? };
@@ -129,7 +127,7 @@ impl PrefixChecks {
         if let Some(log) = log
             && self.first_mismatch.is_none()
         {
-            self.first_mismatch = self.checksums.record_checksum(line, log.last, log.checksum);
+            self.first_mismatch = self.checksums.record_checksum(line, log.last, Some(log.checksum));
         }
     }
 
@@ -144,6 +142,14 @@ impl PrefixChecks {
         }
         commits.entry(new).or_insert_with(|| line.clone());
     }
+}
+
+/// Returns the log through `last`, if a line shows its checksum, or if it is empty.
+fn prefix_of(last: EntryId, checksum: Option<u32>) -> Option<Prefix> {
+    if last.index == 0 {
+        return Some(Prefix::EMPTY);
+    }
+    Some(Prefix { last, checksum: checksum? })
 }
 
 /// Returns `log` if `span` directly follows it. Otherwise a line is missing or wrong, and `log` is out of date.

@@ -29,6 +29,7 @@ mod play;
 mod quoted;
 mod resume;
 mod scenario;
+mod screen;
 mod setup_mistakes;
 mod slips;
 mod slow_link;

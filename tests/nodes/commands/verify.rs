@@ -287,15 +287,13 @@ fn ellipses_that_powershell_has_garbled_are_restored() {
     }
 }
 
-/// The example lines in the manual are an excerpt from an actual run. `verify` must report them as incomplete, but not
-/// as altered.
+/// The example lines in the manual are an excerpt from the screen of an actual run.
 #[test]
-fn log_examples_in_manual_have_valid_marks() {
-    let report = assert_report(
-        &crate::common::manual::read("client/docs/log.md"),
-        3,
-        &["10 lines from node_1, node_2, node_3", " lines from other programs\n"],
-    );
+fn log_examples_in_manual_can_be_read() {
+    let page = crate::common::manual::read("client/docs/log.md");
+    let examples = Vec::from_iter(page.lines().filter_map(|line| Some(line.split_once("  ◀ ")?.0))).join("\n");
+
+    let report = assert_report(&examples, 3, &["10 lines from node_1, node_2, node_3"]);
     assert!(!report.contains("may have been altered"), "{report}");
 }
 

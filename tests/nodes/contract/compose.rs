@@ -31,7 +31,7 @@ fn compose_file_keeps_services_volumes_and_variables() {
         "${FAULTS:-on}",
         "${COLOR:-always}",
         "${NO_COLOR:-}",
-        "${MARKS:-on}",
+        "${MARKS:-off}",
         "${HTTP_PORTS:-12341-12343}",
         "${HTTP_PORTS_FIVE:-12344-12345}",
     ];

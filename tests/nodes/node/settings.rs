@@ -2,6 +2,7 @@
 
 use std::process::{Output, Stdio};
 
+use raft_lab::event::Event;
 use raft_lab::event::mark::Mark;
 use raft_lab::event::paint::RESET;
 
@@ -211,7 +212,8 @@ fn disabling_marks_affects_only_standard_output() -> std::io::Result<()> {
         for printed_line in cluster.marked_log_lines(1) {
             let watched_line = watcher.read_line()?;
             let (text, _) = Mark::split(&watched_line).expect("a watched line has a mark");
-            let (color_prefix, suffix) = printed_line.split_once(text).expect(&printed_line);
+            let text = text.parse::<Event>().unwrap().brief().to_string();
+            let (color_prefix, suffix) = printed_line.split_once(&text).expect(&printed_line);
             assert_eq!(suffix, if color_prefix.is_empty() { "" } else { RESET }, "{printed_line:?}");
         }
     }

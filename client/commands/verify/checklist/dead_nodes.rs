@@ -60,7 +60,9 @@ fn find_rejected_disks(lines: &[LogLine], processes: &[Process]) -> BTreeSet<Dis
 
     for line in lines {
         // A PEER line shows the peer's disk only if the node accepts it.
-        if let EventKind::Readmitted { disk, .. } | EventKind::Peer { disk: Some(disk), .. } = line.event.kind {
+        if let EventKind::Readmitted { disk: Some(disk), .. } | EventKind::Peer { disk: Some(disk), .. } =
+            line.event.kind
+        {
             disks.remove(&disk);
         }
     }

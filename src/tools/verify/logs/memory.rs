@@ -250,7 +250,7 @@ fn event_bytes(event: &Event) -> usize {
 
 fn entry_text_bytes(entry: &EntryText) -> usize {
     match entry {
-        EntryText::Noop | EntryText::Text(_) => 0,
+        EntryText::Noop | EntryText::Text(_) | EntryText::Readmit { .. } => 0,
         EntryText::LongWrite { key, .. } => allocation(ARC_BYTES + key.len()),
         EntryText::Long { start: text, .. } | EntryText::Formatted(text) => allocation(text.len()),
     }
