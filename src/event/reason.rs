@@ -162,6 +162,11 @@ impl Reason {
         }
     }
 
+    /// Returns whether the peer has ended a connection, as it does when it stops.
+    pub fn is_closed_by_peer(&self) -> bool {
+        matches!(self, Reason::Closed | Reason::Reset)
+    }
+
     /// Returns whether no process is listening at the peer's address.
     pub fn is_down(&self) -> bool {
         matches!(self, Reason::ConnectionRefused { .. } | Reason::NoSuchName { .. })

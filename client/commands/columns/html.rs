@@ -120,12 +120,7 @@ fn rows_before_visible_range<'a>(table: &'a Table) -> impl Iterator<Item = &'a R
 }
 
 fn row_to_json(row: &Row) -> Json {
-    let mut members = page::line::event_members(&row.line.event);
-    if row.line.after_hole {
-        // The member `hole` tells the page that log lines are missing before this line.
-        members.push(("hole", Json::from(true)));
-    }
-    Json::object(members)
+    Json::object(page::line::saved_line_members(row.line, row.shows_stop))
 }
 
 /// Returns the result of checking the log output against the rules of Raft, which the page displays.

@@ -381,7 +381,7 @@
       // If the lines of a node are missing, only its peers show that it has started.
       if (line.state === 'connected' && !peer.known) peer.up = true;
       if (line.state === 'connected' || !peer.up || !line.down) return;
-      // Nobody listens at the address of that node any more. (In a live run the web server notices this sooner.)
+      // That node has stopped. (In a live run the web server notices this sooner.)
       Object.assign(peer, { up: false, downLine: line, downWhy: `${line.why} (says node_${node.id})` });
     },
     fault,

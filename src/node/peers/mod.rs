@@ -12,6 +12,7 @@ mod faults_tests;
 mod forwarder;
 mod handshake;
 pub mod link;
+mod outage;
 pub mod outbox;
 #[cfg(test)]
 mod reconnect_tests;

@@ -69,7 +69,9 @@ impl MockPeer {
     }
 
     fn start_sender(&self, reply_timeout: Duration) {
-        Sender::new(self.link.clone(), reply_timeout, self.inbox.clone(), PauseGate::default()).start().unwrap();
+        Sender::new(self.link.clone(), reply_timeout, Duration::ZERO, self.inbox.clone(), PauseGate::default())
+            .start()
+            .unwrap();
     }
 
     /// Accepts the next connection, and reads its hello.

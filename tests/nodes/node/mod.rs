@@ -5,6 +5,7 @@ mod deadlines;
 mod faults;
 pub mod lab_client;
 mod log_lines;
+mod peer_lines;
 mod settings;
 #[cfg(target_os = "linux")]
 mod threads;

@@ -124,16 +124,13 @@ fn windows_cluster_command_keeps_running_after_last_node_stops() {
 fn windows_stopped_node_is_reported_as_connection_refused() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
     let mut cluster = windows.start_cluster();
-    // Node 1 may have logged node_3 as offline at startup.
-    cluster.wait_for_log_lines(1, "node_3 connected", 1);
-    let old_count = cluster.log_lines_with(1, "node_3 offline").len();
-
-    // Node 1 logs only the first reason why a peer is offline, so it must not reconnect while node 3 is exiting.
-    cluster.pause(1);
     cluster.kill(3);
-    cluster.resume_all(&[1]);
-
     assert!(windows.run_client(&cluster, &["status"]).contains("connection refused"));
+
+    // A node says why a peer is offline if that peer was not running when the node started.
+    let old_count = cluster.log_lines_with(1, "node_3 offline").len();
+    cluster.kill(1);
+    cluster.start_node_with(1, windows.node(&cluster, 1));
     cluster.wait_for_log_lines(1, "node_3 offline", old_count + 1);
     let offline_line = &cluster.log_lines_with(1, "node_3 offline")[old_count];
     assert!(offline_line.contains("refused"), "{offline_line}");

@@ -46,12 +46,12 @@ fn follower_is_trusted_again_when_it_replaces_the_connection_of_a_duplicate() {
     cluster.wait_until_all_nodes_trusted();
     let [observer, follower] = cluster.other_nodes(cluster.wait_for_leader())[..] else { panic!() };
 
-    // The observer also forgets its distrust when it finds the follower offline, so let that happen first.
-    let offline = format!("node_{follower} offline: ");
+    // The observer also forgets its distrust when it loses the follower, so let that happen first.
+    let lost = format!("node_{follower} lost: ");
     cluster.flush_log_lines();
-    let offline_count = cluster.log_lines_with(observer, &offline).len();
+    let lost_count = cluster.log_lines_with(observer, &lost).len();
     cluster.kill(follower);
-    cluster.wait_for_log_lines(observer, &offline, offline_count + 1);
+    cluster.wait_for_log_lines(observer, &lost, lost_count + 1);
 
     let start_line = cluster.log_lines_with(follower, " START ").remove(0);
     let (_, registered_disk) = start_line.split_once("new disk ").unwrap();
