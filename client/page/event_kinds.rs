@@ -102,6 +102,10 @@ pub fn kind_members(kind: &EventKind) -> Members {
             members! { kind: "other", text: format!("{peer} readmitted by {entry_id}") }
         }
 
+        EventKind::NoMajority { connected, size } => {
+            members! { kind: "other", text: format!("no majority ({connected} of {size}): cannot commit") }
+        }
+
         EventKind::Fault { text } => fault_line_fields(text),
 
         // Lines with free text. `notice` is the text as structured data, or null.

@@ -149,6 +149,7 @@ event_kinds! {
 
     "PEER" Peer { peer, state, why, disk } = [peer " " state (why disk)];
     "PEER" Readmitted { peer, by, disk } = [peer " readmitted by " (by disk)];
+    "PEER" NoMajority { connected, size } = ["no majority (" (connected size) "): cannot commit"];
 
     "SNAPSHOT" Compacted { last, checksum, bytes, entries } =
         ["made through " last checksum ": " bytes " bytes, " entries " entries leave the log"];

@@ -52,6 +52,7 @@ pub const SAMPLE: &str = r#"
 00:00:00.000 node_2 t3  FOLLOWER  PEER       node_2 connected: 10.0.0.3:1234, disk 9f3a01c2d4e5f607
 00:00:00.000 node_2 t3  FOLLOWER  PEER       node_2 lost: closed by it
 00:00:00.000 node_2 t3  FOLLOWER  PEER       node_2 offline: connection refused
+00:00:00.000 node_2 t3  LEADER    PEER       no majority (1 of 3): cannot commit
 12:00:00.001 node_1 t0  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, new disk
 12:00:00.001 node_1 t0  FOLLOWER  START      node_1 of 3, election timeout 6-10 s, new disk 9f3a01c2d4e5f607
 12:00:00.001 node_1 t3  FOLLOWER  START      node_1 of 3, x, log through 5@2 sum=1f3c09aa, disk 9f3a01c2d4e5f607

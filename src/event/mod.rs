@@ -146,6 +146,8 @@ pub enum EventKind {
     /// PEER `node_2 connected: 10.0.0.3:1234, disk 9f3a01c2d4e5f607` · `node_2 lost: closed by it` ·
     /// `node_2 offline: 10.0.0.3:1234: connection refused` (the peer's disk is shown only if this node accepts it)
     Peer { peer: NodeId, state: PeerState, why: Reason, disk: Option<DiskId> },
+    /// PEER `no majority (1 of 3): cannot commit` (`connected` counts the leader and its connected peers)
+    NoMajority { connected: usize, size: u64 },
     /// CLIENT, free text: a response to a client other than "ok"
     Client { text: String },
     /// PEER `node_3 readmitted by 12@4 with disk 9f3a01c2d4e5f607: its votes count from t5 on`

@@ -31,6 +31,7 @@ fn possible_roles(kind: &EventKind) -> &'static [Role] {
 
         // The sending side of replication.
         EventKind::HeartbeatSent { .. } | EventKind::Append { .. } | EventKind::Replicated { .. } => &[Leader],
+        EventKind::NoMajority { .. } => &[Leader],
 
         // A node that asks for votes logs each yes as `VoteReceived`, and each no as `DenialReceived`.
         EventKind::VotedForItself { .. } => &[Candidate],

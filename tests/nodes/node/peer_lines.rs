@@ -67,3 +67,27 @@ fn peer_that_returns_at_another_address_is_offline() {
     cluster.start_node_with(2, command);
     cluster.wait_for_log_lines(1, "node_2 offline: ", old_count + 1);
 }
+
+#[test]
+fn leader_says_once_per_outage_that_it_cannot_commit() {
+    let mut cluster = TestCluster::start_with_fixed_leader(4, &[]);
+    let leader = cluster.wait_for_leader();
+    let followers = cluster.other_nodes(leader);
+
+    cluster.kill(followers[0]);
+    let_time_pass(&cluster, leader);
+    assert_eq!(cluster.log_lines_with(leader, "cannot commit"), [""; 0]);
+
+    cluster.kill(followers[1]);
+    cluster.wait_for_log_lines(leader, "PEER       no majority (2 of 4): cannot commit", 1);
+    let_time_pass(&cluster, leader);
+    assert_eq!(cluster.log_lines_with(leader, "cannot commit").len(), 1);
+
+    cluster.start_node(followers[1]);
+    cluster.append("grün");
+    let_time_pass(&cluster, leader);
+    cluster.kill(followers[1]);
+    cluster.kill(followers[2]);
+    cluster.wait_for_log_lines(leader, "cannot commit", 2);
+    cluster.assert_no_violations();
+}
