@@ -57,11 +57,13 @@ impl ReceivedLines {
         Some(&line.content)
     }
 
-    /// Returns the lines from `since` onwards. Node lines that cannot be parsed are omitted.
+    /// Returns the lines from `since` onwards. Node lines that cannot be parsed are omitted. So is a leader's line about
+    /// its missing majority, because a story must have the same result as in the simulator, which lacks that line.
     pub fn events_and_replies_since(&self, since: LineIndex) -> impl Iterator<Item = OutputLine<'_>> + Clone {
+        let is_in_stories = |event: &Event| !matches!(event.kind, EventKind::NoMajority { .. });
         let numbered_lines = self.lines.iter().enumerate().skip(since);
         numbered_lines
-            .filter(|(_, line)| line.source == CLIENT_ID || line.content.event().is_some())
+            .filter(move |(_, line)| line.source == CLIENT_ID || line.content.event().is_some_and(is_in_stories))
             .map(|(index, line)| OutputLine { index, event: line.content.event(), text: line.content.text() })
     }
 
@@ -104,5 +106,21 @@ impl ReceivedLines {
             }
         }
         logs
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn claims_do_not_see_the_line_about_a_missing_majority() {
+        let mut lines = ReceivedLines::default();
+        for text in ["no majority (1 of 3): cannot commit", "node_2 lost: closed by it"] {
+            lines.push(NodeId(1), WatchedLine::parse(&format!("12:00:00.000 node_1 t1  LEADER    PEER       {text}")));
+        }
+
+        assert_eq!(lines.events_since(0).count(), 2);
+        assert_eq!(Vec::from_iter(lines.events_and_replies_since(0).map(|line| line.index)), [1]);
     }
 }
