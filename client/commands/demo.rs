@@ -1,6 +1,6 @@
 //! `client demo`: waits for a leader and appends five sample strings.
 //!
-//! It then prints the replicated log, and suggests what to try next.
+//! It then suggests what to try next.
 //!
 //! `demo --at-start` is the default command of Docker Compose's service `client`, so it runs in two situations:
 //!
@@ -31,7 +31,7 @@ use crate::terminal::output::{Failure, print_line};
 pub const COMMAND: Command = Command {
     usage: "demo [OPTIONS]",
     summary: "Wait for a leader and append five sample strings",
-    help: "Wait for a leader, append five sample strings, and print the replicated log.
+    help: "Wait for a leader, and append five sample strings.
 Each run appends the strings again.
 
 Options:
@@ -77,9 +77,6 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
     let mut writer = Writer::new(options, Target::Leader);
     append_samples(&mut writer, pause)?;
-
-    print_line("The leader's log:")?;
-    log::run(options, &Arguments::default())?;
     print_next_steps(options)
 }
 

@@ -53,7 +53,7 @@ enum NextPage {
     NodeIsBehind { last_printed: EntryId },
 }
 
-pub fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
+fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("log")?;
     let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
     let mut page_reader = PageReader::new(options, arguments)?;

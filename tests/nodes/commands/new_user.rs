@@ -217,6 +217,9 @@ fn commands_report_no_error_before_first_election() {
         "{stdout}"
     );
     assert!(stdout.contains(&format!("To see an election, stop node_{leader}")), "{stdout}");
+
+    cluster.flush_log_lines();
+    assert_eq!(cluster.log_lines_with(leader, "extra heartbeat"), [""; 0], "the demo has read the log");
 }
 
 /// After a long election, the client learns of the new leader from the follower, before the leader itself has replied.
