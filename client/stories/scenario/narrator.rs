@@ -14,7 +14,7 @@
 use std::io::{self, BufRead, IsTerminal, Read};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use raft_lab::event::EventKind;
+use raft_lab::event::{Event, EventKind};
 use raft_lab::stdio;
 use raft_lab::text::{escape_controls, truncate_chars};
 
@@ -25,6 +25,8 @@ use crate::terminal::width::{terminal_width, wrap};
 
 /// The maximum width of a paragraph, in columns.
 const MAX_PARAGRAPH_WIDTH: usize = 96;
+/// Fits a terminal even if its width is unknown, as in `docker exec` without `-t`.
+const EXPLANATION_WIDTH: usize = 80;
 /// Longer log lines are truncated.
 const MAX_LOG_LINE_WIDTH: usize = 150;
 
@@ -139,6 +141,21 @@ impl Narrator {
     pub fn print_comment(&self, text: &str) -> Result<(), Failure> {
         let paragraph = format_paragraph(text, "   ", self.width);
         self.print(&format!("\n{paragraph}"))
+    }
+
+    /// Prints a paragraph without an indent, and then a blank line.
+    pub fn explain(&self, text: &str) -> Result<(), Failure> {
+        let paragraph = format_paragraph(text, "", self.width.min(EXPLANATION_WIDTH));
+        self.print(&format!("{paragraph}\n"))
+    }
+
+    /// Prints events as the nodes' screen shows them, and then a blank line.
+    pub fn print_events(&self, events: &[Event]) -> Result<(), Failure> {
+        let mut text = String::new();
+        for event in events {
+            WatchedLine::new(&event.to_string(), event.clone()).write_to(&mut text, self.use_colors);
+        }
+        self.print_styled(&format!("{text}\n"))
     }
 
     /// Prints a multiple-choice question, its choices, and then the correct answer. `choices[0]` must be the correct

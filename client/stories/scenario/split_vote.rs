@@ -9,19 +9,24 @@
 //! 2. The [`Interpreter`] runs the story, which leaves all timers paused and all messages held back.
 //! 3. This file removes these faults. The candidates' timers resume first, so that a candidate wins the next election.
 //!
-//! The [`Harness`] injects the faults and collects the nodes' log lines. The [`Narrator`] prints the progress.
+//! The [`Harness`] injects the faults and collects the nodes' log lines. The [`Narrator`] explains the election. It
+//! does not show the story.
 
+use std::mem;
 use std::time::{Duration, Instant};
 
+use raft_lab::event::{Event, EventKind};
+use raft_lab::order;
 use raft_lab::play::Story;
 use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, Term, majority};
 use raft_lab::wire::fault::{Fault, HoldAction};
 
-use super::harness::{Harness, Leader, POLL_INTERVAL, ScenarioError, ScenarioResult};
+use super::harness::{Harness, Leader, POLL_INTERVAL, SETTLE_TIME, ScenarioError, ScenarioResult};
 use super::interpreter::Interpreter;
 use super::narrator::Narrator;
 use super::nodes::ScenarioNodes;
+use super::received_lines::LineIndex;
 use super::runnable_story::RunnableStory;
 use super::split_vote_plan::SplitVotePlan;
 use crate::terminal::options::Options;
@@ -36,17 +41,16 @@ pub(crate) struct SplitVoteOutcome {
     candidates: Vec<NodeId>,
     leader: NodeId,
     leader_term: Term,
-    seconds_until_leader: f64,
 }
 
 impl SplitVoteOutcome {
     /// Returns the text for the web page, which also ends the command's output.
     pub(crate) fn summary(&self) -> String {
-        let Self { split_term, candidates, leader, leader_term, seconds_until_leader } = self;
+        let Self { split_term, candidates, leader, leader_term } = self;
         let candidates = join_with_and(candidates);
         format!(
             "Split vote in term {split_term}: {candidates} voted for themselves, and no candidate got a majority.\n\
-             {leader} won term {leader_term}, {seconds_until_leader:.1} s later."
+             {leader} won term {leader_term}."
         )
     }
 }
@@ -66,7 +70,6 @@ pub fn split_vote(
     harness.mark_stopped(&plan.stopped_nodes);
 
     harness.check_faults_are_on().map_err(|error| explain_error(error, &plan, options))?;
-    harness.narrator.print_legend()?;
 
     if !plan.has_one_term {
         // A node that has been cut off may depose the leader, which changes the roles.
@@ -76,7 +79,7 @@ pub fn split_vote(
 
     match split_and_elect(&plan, &mut harness, options) {
         Ok(outcome) => {
-            harness.narrator.print(&format!("\n{}\n", outcome.summary()))?;
+            harness.narrator.print(&format!("{}\n", outcome.summary()))?;
             Ok(outcome)
         }
         Err(error) => {
@@ -90,30 +93,84 @@ pub fn split_vote(
 fn wait_for_common_leader(harness: &mut Harness) -> ScenarioResult {
     harness
         .narrator
-        .print_comment("The nodes are in different terms. Next: all faults end, and they agree on a leader.")?;
+        .explain("The nodes are in different terms. So all faults end first, and they agree on a leader.")?;
     harness.heal()?;
     harness.wait_until("a leader that all nodes follow", |harness| harness.agreed_leader().is_some())
 }
 
 /// Splits the vote, and lets the cluster elect a leader.
 fn split_and_elect(plan: &SplitVotePlan, harness: &mut Harness, options: &Options) -> ScenarioResult<SplitVoteOutcome> {
-    let story = runnable_story(plan, options.cluster.size());
-    let finished = Interpreter::run_story(&story, harness)?;
-    let split_term = finished.term_before_story + 1;
+    harness.narrator.explain(&introduction(plan))?;
+
+    let first_line = harness.next_line_index()?;
+    let split_term = split(plan, harness, options)?;
+    let next_line = print_election_lines(harness, first_line)?;
+
+    let size = options.cluster.size();
+    harness.narrator.explain(&format!(
+        "Each candidate has voted for itself, and a node has only one vote per term. So no candidate has the {} of \
+         {size} votes that it needs. Each now waits for a new random timeout, and the first to time out starts term \
+         {}. The other nodes' timers stay paused.",
+        majority(size as usize),
+        split_term + 1
+    ))?;
 
     // The user's `--timeout` can shorten the harness's fixed timeout, but not extend it.
     let timeout = options.timeout.min(harness.options.timeout);
-    let started_at = Instant::now();
     let leader = elect_leader(plan, harness, split_term, timeout)?;
-    let seconds_until_leader = started_at.elapsed().as_secs_f64();
+    print_election_lines(harness, next_line)?;
 
     Ok(SplitVoteOutcome {
         split_term,
         candidates: plan.candidates.clone(),
         leader: leader.node,
         leader_term: leader.term,
-        seconds_until_leader,
     })
+}
+
+fn introduction(plan: &SplitVotePlan) -> String {
+    let mut text = format!(
+        "Election timeouts are random, so nodes rarely become candidates together. This command makes {} time out \
+         together. It does not wait for their timers, so the time without a heartbeat can differ from the election \
+         timeout.",
+        join_with_and(&plan.candidates)
+    );
+    if let Some(leader) = plan.leader {
+        text += &format!(" It also drops their messages to the leader, {leader}, so that it cannot vote.");
+    }
+    text
+}
+
+/// Runs the story that splits the vote, without showing it. Returns the term of that vote.
+fn split(plan: &SplitVotePlan, harness: &mut Harness, options: &Options) -> ScenarioResult<Term> {
+    let story = runnable_story(plan, options.cluster.size());
+
+    let narrator = mem::replace(&mut harness.narrator, Narrator::quiet());
+    let result = Interpreter::run_story(&story, harness);
+    harness.narrator = narrator;
+
+    Ok(result?.term_before_story + 1)
+}
+
+/// Prints the changes of role and the votes from the line `since` on. Returns the index of the next line.
+fn print_election_lines(harness: &mut Harness, since: LineIndex) -> ScenarioResult<LineIndex> {
+    harness.receive_for(SETTLE_TIME)?;
+
+    let mut events: Vec<Event> = harness.lines.events_since(since).filter(|event| is_shown(event)).cloned().collect();
+    order::sort(&mut events, |event| Some(event));
+    harness.narrator.print_events(&events)?;
+
+    Ok(harness.lines.count())
+}
+
+fn is_shown(event: &Event) -> bool {
+    match event.kind {
+        EventKind::State { .. } | EventKind::VotedForItself { .. } => true,
+        EventKind::VoteGranted { pre_vote, .. }
+        | EventKind::VoteDenied { pre_vote, .. }
+        | EventKind::VoteReceived { pre_vote, .. } => !pre_vote,
+        _ => false,
+    }
 }
 
 fn runnable_story(plan: &SplitVotePlan, cluster_size: u64) -> RunnableStory {
@@ -138,9 +195,6 @@ fn elect_leader(
     split_term: Term,
     timeout: Duration,
 ) -> ScenarioResult<Leader> {
-    let announcement = "Next: all links are restored. Only the candidates' timers run, until a candidate wins.";
-    harness.narrator.print_comment(announcement)?;
-
     // `Fault::Heal` removes all faults from a node, so it also resumes the node's timers.
     let non_candidates = plan.non_candidates();
     stop_holding_messages(harness, &non_candidates)?;
@@ -148,7 +202,7 @@ fn elect_leader(
 
     let winner = wait_for_winner(harness, split_term, timeout)?;
     if winner.is_none() {
-        harness.narrator.print_comment("No candidate has won in time. Next: the timers of all nodes run.")?;
+        harness.narrator.explain("No candidate has won in time, so the timers of all nodes run now.")?;
     }
     harness.send_fault(&non_candidates, Fault::Heal)?;
 

@@ -20,7 +20,6 @@
 
 use std::collections::BTreeSet;
 
-use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, Term, majority};
 
 use crate::net::advice::specific_help;
@@ -30,13 +29,9 @@ use crate::terminal::output::Failure;
 
 const MIN_CANDIDATES: usize = 2;
 
-const PRE_VOTE_COMMENT: &str = "# Next: the pre-vote. Each first asks whether the others would vote for it.";
-const VOTE_COMMENT: &str =
-    "# They are candidates, and each has voted for itself. Next: their RequestVote messages arrive.";
-
 /// The role of each node in the split vote.
 pub struct SplitVotePlan {
-    leader: Option<NodeId>,
+    pub leader: Option<NodeId>,
     pub candidates: Vec<NodeId>,
     /// The followers that vote for one of the candidates.
     pub voters: Vec<NodeId>,
@@ -110,26 +105,21 @@ impl SplitVotePlan {
         nodes
     }
 
-    /// Returns the story that splits the vote. Its lines that start with `#` are comments for the user. A command names
-    /// a node by its number, `node.0`.
+    /// Returns the story that splits the vote. A command names a node by its number, `node.0`.
     pub fn story_text(&self, cluster_size: u64) -> String {
         let mut lines = vec![format!("lab {cluster_size}")];
 
         if let Some(leader) = self.leader {
-            lines.push(format!("# Next: messages to the leader, {leader}, are blocked, so that it cannot vote."));
             lines.push(format!("cut {}", format_links(&self.candidates, &[leader])));
         }
 
-        lines.push(format!("# Next: {} time out at the same time.", join_with_and(&self.candidates)));
         for candidate in &self.candidates {
             lines.push(format!("timer {}", candidate.0));
         }
 
         if self.pre_vote {
-            lines.push(PRE_VOTE_COMMENT.to_string());
             lines.extend(self.deliver_commands());
         }
-        lines.push(VOTE_COMMENT.to_string());
         lines.extend(self.deliver_commands());
 
         lines.extend(self.assertions());

@@ -232,11 +232,9 @@ fn split_vote_works_with_two_candidates_and_two_voters() {
     let leader = cluster.wait_for_leader();
     let others = cluster.other_nodes(leader);
     let stdout = expect_success(&cluster, &["split-vote", &format!("{},{}", others[1], others[3])]);
-    assert_eq!(stdout.matches("VOTE       received from").count(), 2, "each candidate must receive one vote: {stdout}");
-    assert!(
-        stdout.lines().last().is_some_and(|line| line.contains(" won term ") && line.contains("s later")),
-        "{stdout}"
-    );
+    let (split, _) = stdout.split_once("Each candidate has voted").expect(&stdout);
+    assert_eq!(split.matches("VOTE       received from").count(), 2, "each candidate must receive one vote: {stdout}");
+    assert!(stdout.lines().last().is_some_and(|line| line.contains(" won term ")), "{stdout}");
     let term =
         stdout.lines().find_map(|line| line.strip_prefix("Split vote in term ")?.split_once(':')?.0.parse().ok());
     let Some(term) = term else { cluster.fail(&format!("no split vote: {stdout}")) };
@@ -286,6 +284,9 @@ fn check_log_output_of_split_vote(size: usize, pre_vote: &str) {
     cluster.append("before");
     let stdout = expect_success(&cluster, &["split-vote"]);
     assert_eq!(stdout.to_lowercase().contains("pre-"), pre_vote == "on", "{stdout}");
+    let explanation = ["no heartbeat for", "differ from the election", "already voted for", "candidate -> leader"];
+    assert!(explanation.iter().all(|part| stdout.replace('\n', " ").contains(part)), "{stdout}");
+    assert!(["deliver", "> cut", "✓", "FAULT", " #"].iter().all(|part| !stdout.contains(part)), "{stdout}");
     (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
     assert_few_faults_and_no_restart(&cluster);
 
