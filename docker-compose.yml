@@ -42,7 +42,7 @@ x-client: &client
 # The web servers need their own health check, because `up --wait` treats a service without one as failed.
 x-web: &web
   <<: *client
-  # Makes `up node_1 node_2 node_3 web` start lab as well.
+  # Makes `up web` start lab as well.
   depends_on: ["lab"]
   healthcheck: { test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8080"] }
 
@@ -53,21 +53,21 @@ services:
     container_name: node_1
     hostname: node_1
     environment: { <<: *settings, NODE_ID: 1 }
-    volumes: ["node_1:/data", "output:/output"]
+    volumes: ["${VOLUME_PREFIX:-}node_1:/data", "output:/output"]
 
   node_2:
     <<: *node
     container_name: node_2
     hostname: node_2
     environment: { <<: *settings, NODE_ID: 2 }
-    volumes: ["node_2:/data", "output:/output"]
+    volumes: ["${VOLUME_PREFIX:-}node_2:/data", "output:/output"]
 
   node_3:
     <<: *node
     container_name: node_3
     hostname: node_3
     environment: { <<: *settings, NODE_ID: 3 }
-    volumes: ["node_3:/data", "output:/output"]
+    volumes: ["${VOLUME_PREFIX:-}node_3:/data", "output:/output"]
 
   node_4:
     <<: *node
@@ -75,7 +75,7 @@ services:
     container_name: node_4
     hostname: node_4
     environment: { <<: *settings, NODE_ID: 4 }
-    volumes: ["node_4:/data", "output:/output"]
+    volumes: ["${VOLUME_PREFIX:-}node_4:/data", "output:/output"]
 
   node_5:
     <<: *node
@@ -83,7 +83,7 @@ services:
     container_name: node_5
     hostname: node_5
     environment: { <<: *settings, NODE_ID: 5 }
-    volumes: ["node_5:/data", "output:/output"]
+    volumes: ["${VOLUME_PREFIX:-}node_5:/data", "output:/output"]
 
   # No depends_on, because `run --rm client` would then restart deliberately stopped nodes. No CLUSTER_SIZE, because
   # the client gets the size from the nodes.
@@ -144,4 +144,10 @@ volumes:
   node_3:
   node_4:
   node_5:
+  # With VOLUME_PREFIX=five_, five nodes have their own data, because a cluster cannot change its size.
+  five_node_1:
+  five_node_2:
+  five_node_3:
+  five_node_4:
+  five_node_5:
   output:

@@ -305,12 +305,12 @@ fn check_typical_run(cluster: &ComposeCluster) {
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 3, "{table}");
 }
 
-/// Runs `compose up --wait` twice: first with the `lab` container removed, and then with all services running. Starting
-/// `web` must also start the `lab` container, because `web` depends on it.
+/// Runs `compose up --wait` twice, each time with the `lab` container removed. Starting `web` must also start that
+/// container, because `web` depends on it.
 fn nodes_respond_after_compose_up_wait(cluster: &ComposeCluster) {
-    docker(&["rm", "-f", "lab"]);
-    for _ in 0..2 {
-        run_ok(&mut compose(&["up", "-d", "--wait", "node_1", "node_2", "node_3", "web"]));
+    for services in [&["node_1", "node_2", "node_3", "web"][..], &["--scale", "client=0"]] {
+        docker(&["rm", "-f", "lab"]);
+        run_ok(compose(&["up", "-d", "--wait"]).args(services));
         cluster.run_client(&["status"]);
     }
 }

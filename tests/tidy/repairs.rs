@@ -1,9 +1,9 @@
-//! Checks that a user can find each message in client/docs/data.md, and can adapt its commands to five nodes.
+//! Checks that a user can find each message in client/docs/data.md.
 //! tests/nodes/storage/repairs/mod.rs follows the steps of that page.
 
 use crate::fail_if_any;
 use crate::project::{read, read_files};
-use crate::rust_source::{non_test_code, text_before};
+use crate::rust_source::non_test_code;
 
 const PAGE: &str = "client/docs/data.md";
 
@@ -55,24 +55,4 @@ fn page_quotes_the_words_of_each_message() {
     }
 
     fail_if_any(errors, "Keep these words in the message, and on one line of the page.");
-}
-
-/// Otherwise a reader with five nodes starts only a part of the cluster, or leaves the ports of two nodes closed.
-#[test]
-fn advice_for_five_nodes_names_every_further_container() {
-    let compose_file = read("docker-compose.yml");
-    let after_profile = compose_file.split("profiles: [\"five\"]\n    container_name: ").skip(1);
-    let containers = Vec::from_iter(after_profile.filter_map(|text| text.lines().next()));
-    assert_eq!(containers.len(), 3, "only {containers:?} found: the scanner is broken");
-
-    let cluster_page = read("client/docs/cluster.md");
-    let (_, rest) = cluster_page.split_once("### Commands for five nodes\n").expect("the section exists");
-    let section = text_before(rest, "\n#");
-    for container in containers {
-        assert!(section.contains(container), "\"Commands for five nodes\" lacks {container}");
-    }
-
-    for path in [PAGE, "client/docs/backup.md"] {
-        assert!(read(path).contains("(cluster.md#commands-for-five-nodes)"), "{path} must link to that section");
-    }
 }

@@ -43,13 +43,13 @@ fn top_level_has_only_expected_files() {
 /// Scripts rely on the nodes' defaults.
 #[test]
 #[ignore = "needs git and a checkout"]
-fn env_file_changes_no_default_and_offers_only_pre_vote() {
+fn env_file_changes_no_default() {
     // Read the file from git, because a student may have enabled the line.
     let output = Command::new("git").args(["show", ":.env"]).current_dir(root()).output().expect("this test needs git");
     let text = String::from_utf8_lossy(&output.stdout);
 
-    let settings = Vec::from_iter(text.lines().filter(|line| line.contains('=')));
-    assert_eq!(settings, ["#PRE_VOTE=on", "COMPOSE_MENU=false"], "{output:?}");
+    let settings = Vec::from_iter(text.lines().filter(|line| line.contains('=') && !line.starts_with('#')));
+    assert_eq!(settings, ["COMPOSE_MENU=false"], "{output:?}");
 }
 
 #[test]

@@ -17,13 +17,15 @@ fn compose_file_keeps_services_volumes_and_variables() {
     assert!(volumes.contains("  output:"), "no volume output");
     for node in 1..=5 {
         assert!(volumes.contains(&format!("  node_{node}:")), "no volume node_{node}");
+        assert!(volumes.contains(&format!("  five_node_{node}:")), "no volume five_node_{node}");
         assert!(
-            services.contains(&format!("volumes: [\"node_{node}:/data\", \"output:/output\"]")),
+            services.contains(&format!("volumes: [\"${{VOLUME_PREFIX:-}}node_{node}:/data\", \"output:/output\"]")),
             "node_{node} does not mount its volumes"
         );
     }
     let variables = [
         "${CLUSTER_SIZE:-3}",
+        "${VOLUME_PREFIX:-}",
         "${ELECTION_TIMEOUT_MS:-6000-10000}",
         "${HEARTBEAT_INTERVAL_MS:-2000}",
         "${PRE_VOTE:-off}",

@@ -20,7 +20,7 @@ fn cluster_with_linked_directory(string: &str) -> Shell {
     fs::create_dir(&other_disk).unwrap();
     symlink(other_disk, shell.cluster.data_dir(3)).unwrap();
 
-    shell.run("docker compose up -d node_1 node_2 node_3");
+    shell.run("docker compose up -d --scale client=0");
     commit_on_all_nodes(&shell.cluster, string);
     shell
 }
@@ -112,7 +112,7 @@ fn commands_without_docker_overwrite_nothing() {
     assert_eq!(shell.read_file("backup.txt"), shell.read_file("running.txt"));
     assert_eq!(shell.read_file("rescue.txt"), shell.read_file("running.txt"));
 
-    shell.run("docker compose up -d node_1 node_2 node_3");
+    shell.run("docker compose up -d --scale client=0");
     assert_succeeds(&shell, import);
     assert_eq!(shell.run("client get log"), "\"привет\"\n");
 }

@@ -115,9 +115,9 @@ impl Shell {
 
         match Vec::from_iter(command.split(' '))[..] {
             ["compose", "up", "--no-start", "--no-recreate"] => {}
-            ["compose", "up", "-d", ref containers @ ..] => {
+            ["compose", "up", "-d", "--scale", "client=0"] => {
                 let is_new_start = self.cluster.running_nodes().is_empty();
-                self.start_containers(containers);
+                self.start_containers(&["node_1", "node_2", "node_3", "lab"]);
                 if is_new_start {
                     self.cluster.start_first_election();
                 }
