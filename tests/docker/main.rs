@@ -96,6 +96,9 @@ fn required_scenarios_pass_with_default_timers() {
         is_compose_1,
         "the `lab` container must relay log lines with Compose 2, but not with Compose 1"
     );
+    assert_eq!(count_lines(&["#"]) + count_lines(&["sum="]) + count_lines(&[", disk "]), 0, "the screen has details");
+    // `client cluster` would read MARKS, although its output may be saved.
+    assert!(!docker(&["exec", "lab", "env"]).contains("MARKS="));
     readme::check_and_save(&["typical run", "dead leader", "dead follower"]);
     assert_eq!(count_lines(&["PRE-CAND"]), 0, "the default roles are follower, candidate and leader");
     // Stop all nodes, and kill the relay process in the `lab` container. The container must still accept commands.
@@ -295,6 +298,7 @@ fn check_typical_run(cluster: &ComposeCluster) {
         assert!(logs.lines().any(|line| line.split_whitespace().any(|word| word == topic)), "no {topic} in\n{logs}");
     }
     assert!(logs.contains("election timeout 6-10 s, heartbeat every 2 s"), "{logs}");
+    assert_frequent_lines_fit_a_terminal(&logs);
     assert!(cluster.run_client(&["demo", "--at-start"]).contains(&closing_text));
     // The nodes keep running in the same term after the demo has exited.
     let reply = run_ok(&mut compose_with_default_timers(3, &["run", "--rm", "-T", "client", "append", "hello"]));
@@ -303,6 +307,17 @@ fn check_typical_run(cluster: &ComposeCluster) {
     assert_eq!(cluster.wait_until_settled(&THREE_NODES).term, leader.term);
     let table = docker(&["exec", "node_1", "client", "status"]);
     assert_eq!(table.lines().filter(|row| row.starts_with("node_")).count(), 3, "{table}");
+}
+
+/// `logs` has Compose's prefixes, which the README's command turns off.
+fn assert_frequent_lines_fit_a_terminal(logs: &str) {
+    for line in logs.lines() {
+        let Some((_, line)) = line.split_once("| ") else { continue };
+        let line =
+            ["\x1b[0m", "\x1b[2m", "\x1b[32m"].iter().fold(line.to_string(), |line, code| line.replace(code, ""));
+        let is_frequent = [" HEARTBEAT ", " REPLICATED ", " COMMIT "].iter().any(|topic| line.contains(topic));
+        assert!(!is_frequent || line.chars().count() <= 80, "{line}");
+    }
 }
 
 /// Runs `compose up --wait` twice, each time with the `lab` container removed. Starting `web` must also start that

@@ -69,7 +69,9 @@ fn save_run() -> String {
 /// Checks the log output, saves it, and checks the file, with the manual's commands. All reports must list `runs`.
 pub fn check_and_save(runs: &[&str]) {
     let kept_report = run_readme_command("client verify");
-    let screen_report = run_manual_command(&page_command("client/docs/verify.md", "client verify -"), WORK_DIR);
+    let screen_report =
+        run_manual_command("docker compose logs | docker exec -i lab client verify -; test $? = 3", WORK_DIR);
+    assert!(screen_report.contains(": INCOMPLETE: this output has no marks"), "{screen_report}");
     save_run();
     // Add the Compose labels by hand, to imitate an image built with BuildKit. These tests use the classic builder,
     // which omits them. The manual's command must clear the project label, or `compose up` would show the report.
@@ -115,8 +117,8 @@ pub fn use_saved_run() {
 #[test]
 fn introduction_runs_and_tests_the_project() {
     let expected = [
-        "docker compose up --build",
-        "docker exec lab client append hello",
+        "docker compose up --build --no-log-prefix",
+        r#"docker exec lab client append "hello Raft""#,
         "docker container stop node_3",
         "docker container start node_3",
         "cargo test",
@@ -149,10 +151,10 @@ fn commands_without_docker_append_a_string() {
     assert!(output.starts_with("ok ") && output.ends_with(" \"hello\"\n"), "{output}");
 }
 
-/// Follows the README's walk-through on a cluster with pre-vote but without marks, and then removes the containers.
+/// Follows the README's walk-through on a cluster with pre-vote and marks, and then removes the containers.
 pub fn walk_through_works_with_pre_vote(cluster: &ComposeCluster) {
     let mut compose_up = compose(&page_command("client/docs/cluster.md", "PRE_VOTE=on "));
-    compose_up.env("MARKS", "off").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
+    compose_up.env("MARKS", "on").env("ELECTION_TIMEOUT_MS", "1500-3000").env("HEARTBEAT_INTERVAL_MS", "500");
     run_ok(compose_up.arg("-d"));
     assert!(run_readme_command("client append").starts_with("ok "));
     let old_leader = cluster.wait_until_settled(&THREE_NODES);
@@ -168,7 +170,7 @@ pub fn walk_through_works_with_pre_vote(cluster: &ComposeCluster) {
     run_readme_command("append world");
     run_on_leader("container start");
     let strings = run_readme_command("client log");
-    assert!(strings.contains(" \"hello\"\n") && strings.ends_with(" \"world\"\n"), "{strings}");
+    assert!(strings.contains(" \"hello Raft\"\n") && strings.ends_with(" \"world\"\n"), "{strings}");
     assert_ne!(cluster.wait_until_settled(&THREE_NODES).term, old_leader.term);
     // Compose 2 stops showing the output of a restarted node, so the client's container (`lab`) must relay it.
     if !is_compose_1() {
@@ -176,9 +178,9 @@ pub fn walk_through_works_with_pre_vote(cluster: &ComposeCluster) {
             docker(&["logs", "lab"]).contains(" COMMIT ").then_some(())
         });
     }
-    // `MARKS=off` removes the `#` line number and checksum, but only from the screen.
     let screen = run_ok(&mut compose_with_default_timers(3, &["logs", "node_1", "lab"]));
-    assert!(!screen.contains('#') && screen.contains(" START "), "{screen}");
+    let commit_lines = Vec::from_iter(screen.lines().filter(|line| line.contains(" COMMIT ")));
+    assert!(!commit_lines.is_empty() && commit_lines.iter().all(|line| line.contains('#')), "{screen}");
 
     run_ok(&mut compose(command("down")));
     let output = save_run();

@@ -10,7 +10,7 @@
 //! - `pages.rs`: README.md lists each page and quotes the measured speed, a list of contents is complete, and a warning
 //!   precedes a deletion.
 //! - `repairs.rs`: the page on repairs quotes the nodes' messages, and can be followed with five nodes.
-//! - `log_excerpt.rs`: the log lines in README.md are unedited.
+//! - `log_excerpt.rs`: the log lines in README.md look like those of the screen.
 //!
 //! `project.rs` reads the files, and `rust_source.rs` scans Rust code.
 
