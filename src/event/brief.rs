@@ -20,6 +20,17 @@ impl Event {
     }
 }
 
+impl EventKind {
+    /// Returns true for the START and PEER lines that only a screen with `MARKS=off` has.
+    pub(crate) fn shows_marks_off(&self) -> bool {
+        match self {
+            EventKind::Start { marks_off, .. } => *marks_off,
+            EventKind::Peer { why, .. } => *why == Reason::NONE,
+            _ => false,
+        }
+    }
+}
+
 /// Returns `None` if there is nothing to leave out.
 fn brief_kind(kind: &EventKind) -> Option<EventKind> {
     let brief = match *kind {
@@ -103,7 +114,10 @@ mod tests {
     #[test]
     fn start_line_says_that_marks_are_off() {
         let start = "12:00:00.001 node_1 t3  FOLLOWER  START      node_1 of 3, x, log through 5@2";
-        assert_eq!(brief_line(&format!("{start} sum=1f3c09aa, disk 9f3a01c2d4e5f607")), format!("{start}, marks off"));
+        assert_eq!(
+            brief_line(&format!("{start} sum=1f3c09aa, disk 9f3a01c2d4e5f607")),
+            start.replace("x,", "marks off, x,")
+        );
         assert!(start.parse::<Event>().is_err(), "without those words, the line is truncated");
     }
 }

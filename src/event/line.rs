@@ -376,7 +376,7 @@ fn parse_event(mut line: &str) -> Option<Event> {
 
     let topic = consume_column(&mut line, TOPIC_WIDTH)?;
     let (_row, kind) = EventKind::parse(topic, line, Columns { node, term, role })?;
-    if is_truncated_snapshot(&kind) {
+    if is_truncated(&kind) {
         return None;
     }
     Some(Event { at, node, term, role, kind })
@@ -394,11 +394,14 @@ fn consume_column<'a>(line: &mut &'a str, width: usize) -> Option<&'a str> {
     Some(value)
 }
 
-/// Returns whether this is a truncated SNAPSHOT line. A complete `made …` or `installed …` line parses as its own
-/// variant. If such a line was parsed as free text instead, part of it must be missing.
-fn is_truncated_snapshot(kind: &EventKind) -> bool {
-    let EventKind::Snapshot { text } = kind else { return false };
-    text.starts_with("made ") || text.starts_with("installed ")
+/// Returns whether a part of the line must be missing, although it matches a row of the table.
+fn is_truncated(kind: &EventKind) -> bool {
+    match kind {
+        // A complete `made …` or `installed …` line parses as its own variant, and not as free text.
+        EventKind::Snapshot { text } => text.starts_with("made ") || text.starts_with("installed "),
+        EventKind::Peer { state, why, .. } => *state != PeerState::Connected && *why == Reason::NONE,
+        _ => false,
+    }
 }
 
 #[cfg(test)]

@@ -98,6 +98,7 @@ fn lines_round_trip_and_are_canonical() {
         "START      node_1 of 9000000000000000, x, new disk",
         "START      node_1 of 3, x, snapshot through 6@2, log through 5@2 sum=1f3c09aa",
         "PEER       node_3 readmitted by 0@0 with disk 9f3a01c2d4e5f607: its votes count from t1 on",
+        "PEER       node_3 lost",
         "SNAPSHOT   made through 0@0 sum=1f3c09aa: 2345 bytes, 96 entries leave the log",
         "SNAPSHOT   made through 100@3 sum=1f3c09aa: 2345 bytes",
         "SNAPSHOT   installed through 100@3 sum=1f3c09aa: 2345 bytes",

@@ -101,7 +101,8 @@ pub enum EventKind {
     /// - `, snapshot through 4@2`
     /// - `, log through 5@2 sum=1f3c09aa`, or `, empty log` for an existing disk without entries
     /// - `, disk 9f3a01c2d4e5f607`: an existing disk (saved output of the first two releases lacks this part)
-    /// - `, marks off`: this line and the following ones are [brief](Event::brief), and have no marks
+    ///
+    /// `marks off, ` before the timers says that this line and the following ones are [brief](Event::brief).
     Start {
         size: u64,
         settings: StartSettings,

@@ -24,6 +24,10 @@ pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter
     };
 
     write!(f, "{node} of {size}, ")?;
+    // This comes first, so that a line whose end is cut off cannot be taken for one of an older version.
+    if *marks_off {
+        f.write_str("marks off, ")?;
+    }
     // `String::write_to` escapes control characters, so that the settings cannot break the line.
     settings.to_string().write_to(f)?;
 
@@ -51,10 +55,6 @@ pub(super) fn write_start(kind: &EventKind, node: NodeId, f: &mut fmt::Formatter
     if !*new_disk && let Some(disk) = disk {
         write!(f, ", disk {disk}")?;
     }
-
-    if *marks_off {
-        f.write_str(", marks off")?;
-    }
     Ok(())
 }
 
@@ -65,6 +65,7 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     consume_literal(&mut text, " of ")?;
     let size = u64::parse_from(&mut text)?;
     consume_literal(&mut text, ", ")?;
+    let marks_off = consume_literal(&mut text, "marks off, ").is_some();
 
     // The values for the parts that are absent.
     let mut new_disk = false;
@@ -72,7 +73,6 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
     let mut snapshot = EntryId::ZERO;
     let mut last = EntryId::ZERO;
     let mut checksum = None;
-    let mut marks_off = false;
 
     // The settings also contain commas, so parse the optional parts from the end, until only the settings remain.
     while let Some((before, part)) = text.rsplit_once(", ") {
@@ -88,8 +88,6 @@ pub(super) fn parse_start(mut text: &str, node: NodeId) -> Option<EventKind> {
         } else if let Some(mut rest) = part.strip_prefix("log through ") {
             last = EntryId::parse_from(&mut rest)?;
             checksum = TemplateField::parse_from(&mut rest)?;
-        } else if part == "marks off" {
-            marks_off = true;
         } else if part != "empty log" {
             // This part belongs to the settings.
             break;

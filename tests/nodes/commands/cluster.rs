@@ -364,6 +364,6 @@ fn marks_can_be_hidden_on_stdout_but_remain_in_web_ui() {
     let port = free_port();
     let mut cluster = ClusterProcess::start_with(client_command(&["--marks=off", &format!("--http-base={port}")]), 1);
     let line = cluster.wait_for_line(&[" START "]);
-    assert!(line.ends_with(", new disk, marks off"), "{line}");
+    assert!(line.contains(", marks off, ") && line.ends_with(", new disk"), "{line}");
     wait_at_most(TIMEOUT, "the page has a mark", || page_news(port), |news| news.contains("\"mark\":\"#1"));
 }

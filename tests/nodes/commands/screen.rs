@@ -126,6 +126,22 @@ fn relay_shows_a_restarted_node_as_its_own_screen_does() {
     };
     let start_line = wait_until("the relay prints START", restart_and_listen, Option::is_some).unwrap();
 
-    assert!(start_line.ends_with(", marks off"), "{start_line}");
+    assert!(start_line.contains(", marks off, "), "{start_line}");
     cluster.wait_for_log_lines(1, &start_line, 1);
+}
+
+#[test]
+fn part_of_the_screen_does_not_pass() {
+    let screen = as_screen(include_str!("../logs/lab.log"));
+    let keep = |is_kept: fn(&str) -> bool| Vec::from_iter(screen.lines().filter(|line| is_kept(line))).join("\n");
+
+    for part in [keep(|line| !line.contains(" START ") && !line.contains(" PEER ")), keep(|line| line.len() <= 80)] {
+        assert_incomplete(&run_on_text(&["verify"], &part));
+    }
+
+    let start_line = screen.lines().next().unwrap();
+    for end in 0..start_line.len() {
+        let cut = start_line[..end].parse::<Event>();
+        assert!(cut.is_err() || start_line[..end].contains("marks off"), "{cut:?}");
+    }
 }

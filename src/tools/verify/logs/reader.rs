@@ -143,12 +143,14 @@ impl LogReader {
         self.free_unused_memory();
         let original_texts = self.keeps_text.then(|| OriginalTexts::new(&self.lines, self.texts));
 
+        let has_no_marks = !self.lines.is_empty() && self.lines.iter().all(|line| line.mark.is_none());
         let grouped = processes::group(self.lines);
         let memberships = runs::memberships(&grouped.processes);
 
         let mut logs = Logs::new(grouped.processes, memberships, grouped.holes);
         logs.files = self.files.into();
         logs.skipped = self.skipped;
+        logs.has_no_marks = has_no_marks;
         logs.duplicate_count = self.unmarked_duplicate_count + grouped.duplicate_count;
         logs.lost_newlines_at = self.lost_newlines_at;
         logs.event_bytes = self.memory.event_bytes;
