@@ -28,6 +28,8 @@ pub struct ConnectError {
     pub reason: Reason,
     /// `None` if nothing has answered, as when the peer is stopped or paused.
     pub unexpected_answer: Option<UnexpectedAnswer>,
+    /// Whether no process was found at the peer's address.
+    pub peer_seems_stopped: bool,
 }
 
 /// An answer to this node's hello that is not the hello of the expected peer.
@@ -55,25 +57,29 @@ pub enum UnexpectedAnswerKind {
 
 impl ConnectError {
     pub fn unanswered(reason: impl Into<Reason>) -> ConnectError {
-        ConnectError { reason: reason.into(), unexpected_answer: None }
+        ConnectError { reason: reason.into(), unexpected_answer: None, peer_seems_stopped: false }
+    }
+
+    pub fn unreachable(reason: impl Into<Reason>) -> ConnectError {
+        ConnectError { reason: reason.into(), unexpected_answer: None, peer_seems_stopped: true }
     }
 
     /// Creates the error for a failure to connect to `address`, or to send the hello.
     fn from_io(error: &io::Error, address: SocketAddr) -> ConnectError {
         if error.kind() == ErrorKind::ConnectionRefused {
             let at = Address(address.to_string());
-            return ConnectError::unanswered(Reason::ConnectionRefused { at });
+            return ConnectError::unreachable(Reason::ConnectionRefused { at });
         }
 
         let reason = format!("{address}: {}", describe_error(error));
-        ConnectError::unanswered(reason)
+        ConnectError::unreachable(reason)
     }
 
     /// Creates the error for a wrong answer. The ERROR line has `reason`, followed by `advice`.
     fn answered(kind: UnexpectedAnswerKind, reason: String, advice: &str) -> ConnectError {
         let text = format!("{reason}{advice}");
         let answer = UnexpectedAnswer { kind, text };
-        ConnectError { reason: reason.into(), unexpected_answer: Some(answer) }
+        ConnectError { reason: reason.into(), unexpected_answer: Some(answer), peer_seems_stopped: false }
     }
 
     /// Returns the error code if the peer has answered with an `error` line.

@@ -28,8 +28,8 @@ impl Outage {
         if reason.is_closed_by_peer() { Outage::Closed } else { Outage::Unexplained }
     }
 
-    /// Returns whether to report a failed attempt to connect. `peer_seems_stopped` is false if the attempt has another
-    /// explanation, such as a wrong answer.
+    /// Returns whether to report a failed attempt to connect. `peer_seems_stopped` is false if it has another cause,
+    /// such as a wrong answer, or none from a process that accepts the connection.
     pub fn should_report(self, peer_seems_stopped: bool) -> bool {
         match self {
             Outage::Starting { until } => !peer_seems_stopped || Instant::now() >= until,

@@ -54,6 +54,13 @@ fn stop_gives_one_line_per_node_and_the_page_still_shows_it() {
     assert!(reports.filter_map(|rest| rest.split_once(r#""down":"#)).any(|(_, down)| down.starts_with("true")));
 }
 
+#[test]
+fn running_peer_that_closes_each_connection_is_offline() {
+    let cluster = TestCluster::start_with_fixed_leader(2, &[]);
+    cluster.inject_fault(2, "cut 1").unwrap();
+    cluster.wait_for_log_lines(1, &format!("node_2 offline: {}: closed before its hello", cluster.address(2)), 1);
+}
+
 /// The peer connects to this node, so it is not stopped.
 #[test]
 fn peer_that_returns_at_another_address_is_offline() {
