@@ -15,12 +15,16 @@ use crate::json::{Json, Members};
 pub fn find(lines: &[LogLine]) -> BTreeSet<usize> {
     let mut stops = BTreeSet::new();
     // Whether each node's process has a later line. So the loop goes backwards.
+    // A node whose lines are not in the input has no entry, because nothing is known about it.
     let mut continues: BTreeMap<NodeId, bool> = BTreeMap::new();
+    for line in lines {
+        continues.insert(line.event.node, false);
+    }
 
     for (index, line) in lines.iter().enumerate().rev() {
         if let EventKind::Peer { peer, why, .. } = &line.event.kind
             && why.is_closed_by_peer()
-            && continues.get(peer) != Some(&true)
+            && continues.get(peer) == Some(&false)
         {
             stops.insert(index);
         }
@@ -55,6 +59,7 @@ mod tests {
 12:00:04.000 node_2 t1  FOLLOWER  START      node_2 of 3, x, empty log
 12:00:05.000 node_1 t1  LEADER    PEER       node_2 lost: no answer for 6.001 s
 12:00:06.000 node_1 t1  LEADER    PEER       node_2 lost: closed by it
+12:00:07.000 node_1 t1  LEADER    PEER       node_3 lost: closed by it
 ";
         let mut reader = LogReader::new();
         reader.read("läuft.log", text.as_bytes()).unwrap();
