@@ -49,7 +49,7 @@ impl SplitVoteOutcome {
         let Self { split_term, candidates, leader, leader_term } = self;
         let candidates = join_with_and(candidates);
         format!(
-            "Split vote in term {split_term}: {candidates} voted for themselves, and no candidate got a majority.\n\
+            "Split vote in term {split_term}: {candidates} voted for themselves, and nobody won.\n\
              {leader} won term {leader_term}."
         )
     }
@@ -110,7 +110,7 @@ fn split_and_elect(plan: &SplitVotePlan, harness: &mut Harness, options: &Option
     harness.narrator.explain(&format!(
         "Each candidate has voted for itself, and a node has only one vote per term. So no candidate has the {} of \
          {size} votes that it needs. Each now waits for a new random timeout, and the first to time out starts term \
-         {}. The other nodes' timers stay paused.",
+         {}.",
         majority(size as usize),
         split_term + 1
     ))?;
@@ -130,9 +130,8 @@ fn split_and_elect(plan: &SplitVotePlan, harness: &mut Harness, options: &Option
 
 fn introduction(plan: &SplitVotePlan) -> String {
     let mut text = format!(
-        "Election timeouts are random, so nodes rarely become candidates together. This command makes {} time out \
-         together. It does not wait for their timers, so the time without a heartbeat can differ from the election \
-         timeout.",
+        "Election timeouts are random, so nodes rarely become candidates together. This command pauses all timers, and \
+         then makes {} time out together. So their time without a heartbeat is not a real election timeout.",
         join_with_and(&plan.candidates)
     );
     if let Some(leader) = plan.leader {

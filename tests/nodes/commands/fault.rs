@@ -284,7 +284,7 @@ fn check_log_output_of_split_vote(size: usize, pre_vote: &str) {
     cluster.append("before");
     let stdout = expect_success(&cluster, &["split-vote"]);
     assert_eq!(stdout.to_lowercase().contains("pre-"), pre_vote == "on", "{stdout}");
-    let explanation = ["no heartbeat for", "differ from the election", "already voted for", "candidate -> leader"];
+    let explanation = ["no heartbeat for", "not a real election timeout", "already voted for", "candidate -> leader"];
     assert!(explanation.iter().all(|part| stdout.replace('\n', " ").contains(part)), "{stdout}");
     assert!(["deliver", "> cut", "✓", "FAULT", " #"].iter().all(|part| !stdout.contains(part)), "{stdout}");
     (1..=size).for_each(|node| cluster.wait_for_log_lines(node, "heal: ", 1));
