@@ -56,9 +56,13 @@ fn stop_gives_one_line_per_node_and_the_page_still_shows_it() {
 
 #[test]
 fn running_peer_that_closes_each_connection_is_offline() {
-    let cluster = TestCluster::start_with_fixed_leader(2, &[]);
-    cluster.inject_fault(2, "cut 1").unwrap();
-    cluster.wait_for_log_lines(1, &format!("node_2 offline: {}: closed before its hello", cluster.address(2)), 1);
+    let cluster = TestCluster::start(2);
+    let leader = cluster.wait_for_leader();
+    let follower = cluster.other_nodes(leader)[0];
+
+    // The leader gets no more replies, so it closes both connections.
+    cluster.inject_fault(leader, &format!("cut {follower}")).unwrap();
+    cluster.wait_for_log_lines(follower, ": closed before its hello", 1);
 }
 
 /// The peer connects to this node, so it is not stopped.

@@ -196,7 +196,7 @@ fn node_refuses_to_start_with_wrong_directory_or_busy_port() {
             &five_peers,
             &free_address,
             &node_1_dir,
-            &["node_1 of 3", "node_1 of 5", "--cluster-size 3", "To delete all strings and keys instead"],
+            &["node_1 of 3", "node_1 of 5", "--cluster-size 3", "For a new cluster, give all nodes other"],
         ),
         #[cfg(target_os = "linux")]
         (
