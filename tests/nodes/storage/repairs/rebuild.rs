@@ -2,7 +2,7 @@
 
 use super::page::Page;
 use super::shell::Shell;
-use super::user::{User, node_names};
+use super::user::User;
 
 const REBUILD: &str = "Rebuild the cluster";
 
@@ -38,13 +38,9 @@ pub fn restore(shell: &mut Shell, file: &str, steps: &[usize]) {
 
 /// Extends the commands for three nodes to all nodes.
 fn for_all_nodes(block: &str, size: usize) -> String {
-    let all_nodes = Vec::from_iter(1..=size);
-
     let mut lines = Vec::new();
     for line in block.lines() {
-        if line.contains("node_1 node_2 node_3") {
-            lines.push(line.replace("node_1 node_2 node_3", &node_names(&all_nodes)));
-        } else if line.contains("node_3") {
+        if line.contains("node_3") {
             lines.extend((3..=size).map(|node| line.replace("node_3", &format!("node_{node}"))));
         } else {
             lines.push(line.to_owned());

@@ -117,7 +117,10 @@ impl Shell {
             ["compose", "up", "--no-start", "--no-recreate"] => {}
             ["compose", "up", "-d", "--scale", "client=0"] => {
                 let is_new_start = self.cluster.running_nodes().is_empty();
-                self.start_containers(&["node_1", "node_2", "node_3", "lab"]);
+                self.is_lab_running = true;
+                for node in 1..=self.cluster.size() {
+                    self.start_node(node);
+                }
                 if is_new_start {
                     self.cluster.start_first_election();
                 }
