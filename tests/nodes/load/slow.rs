@@ -73,7 +73,6 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
         command.env("PEERS", cluster.peer_list().replace(&cluster.address(3).to_string(), &proxy.to_string()));
         cluster.start_node_with(node, command);
     }
-    let leader = cluster.wait_for_leader();
     let texts = [20, 15_000, 60_000, 60_000, 60_000].map(multibyte_text);
     for text in texts.iter().cycle().take(25) {
         cluster.append(text);
@@ -84,6 +83,9 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
     cluster.start_node(3);
     // The log has 26 entries: the leader's no-op and the 25 strings.
     cluster.wait_until("node_3 has caught up", || cluster.status(3).filter(|status| status.commit.max(1) >= 26));
+
+    // On a busy machine, a slow sync of the long strings may have changed the leader.
+    let leader = cluster.wait_for_leader();
     let election_lines_before = election_lines(&cluster, 3).len() + election_lines(&cluster, leader).len();
 
     // Kill whichever of nodes 1 and 2 is the follower, so that the leader needs node_3 for its majority.
