@@ -133,13 +133,15 @@ fn http_and_status_show_follower_lag() {
 #[test]
 fn local_read_needs_leader_if_committed_file_is_invalid() {
     let (mut cluster, log) = start_with_data(&[("SNAPSHOT_LOG_BYTES", "1000")]);
+    // The first election may have needed several terms.
+    let missing = format!("99@{}", cluster.status(1).unwrap().last.term);
     kill_all(&mut cluster);
     let (web, committed_file) = (WebServer::start(&cluster, &[]), cluster.data_dir(1).join("committed"));
     let commit_unknown_reason = "it does not know yet which entries are committed";
     // The last case (`None`) restarts the node without writing the file. It checks that the previous start did not
     // overwrite the file with the snapshot's last entry id, which would make the node ready.
     for (content, reason) in [
-        (Some("99@1 00000000\n"), "it is missing committed entry 99@1"),
+        (Some(&*format!("{missing} 00000000\n")), &*format!("it is missing committed entry {missing}")),
         (Some("junk"), commit_unknown_reason),
         (Some("99@999999999 00000000\n"), commit_unknown_reason),
         (Some("1@1 00000000\n"), commit_unknown_reason),
