@@ -22,6 +22,8 @@ pub struct TimeBound {
     /// The day of the log, counted from 1. If `None`, [`resolve`] chooses the day.
     day_of_log: Option<u32>,
     time_of_day: Duration,
+    /// The time from the first to the last millisecond that the text stands for. `12:04:13` stands for a whole second.
+    pub extent: Duration,
 }
 
 /// Parses a time of day with an optional day number, like `12:00` or `2/12:00`. `flag` is used in the error message.
@@ -34,15 +36,28 @@ pub fn parse(flag: &str, text: &str) -> Result<TimeBound, Failure> {
 }
 
 fn parse_bound(text: &str) -> Option<TimeBound> {
-    let Some((day_text, time_text)) = text.split_once('/') else {
-        return Some(TimeBound { day_of_log: None, time_of_day: parse_time_of_day(text)? });
+    let (day_of_log, time_text) = match text.split_once('/') {
+        Some((day_text, time_text)) => (Some(day_text.parse().ok()?), time_text),
+        None => (None, text),
     };
-
-    let day: u32 = day_text.parse().ok()?;
-    if day == 0 {
+    if day_of_log == Some(0) {
         return None;
     }
-    Some(TimeBound { day_of_log: Some(day), time_of_day: parse_time_of_day(time_text)? })
+
+    let time_of_day = parse_time_of_day(time_text)?;
+    let extent = last_unit(time_text) - Duration::from_millis(1);
+    Some(TimeBound { day_of_log, time_of_day, extent })
+}
+
+/// Returns the unit of the last digit of a valid time, such as a minute for `12:04`.
+fn last_unit(text: &str) -> Duration {
+    let has_seconds = text.matches(':').count() == 2;
+    if !has_seconds {
+        return Duration::from_mins(1);
+    }
+
+    let (_, fraction) = text.split_once('.').unwrap_or_default();
+    Duration::from_secs(1) / 10_u32.pow(fraction.len() as u32)
 }
 
 /// Parses `12:00`, `12:00:07` or `12:00:07.416`.
