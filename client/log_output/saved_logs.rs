@@ -21,9 +21,6 @@ use crate::terminal::output::Failure;
 
 /// Stands in for the command that saves the log output, which differs with and without Docker.
 const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verify.md";
-/// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
-/// the image, which keeps the command's output out of `docker compose up`.
-const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
 /// Describes output for which [`Logs::has_lost_lines`] is true.
 pub const LOST_LINES_MESSAGE: &str =
     "the run lacks lines, because it reached its size limit, or the disk was full or failing";
@@ -150,11 +147,8 @@ fn open_file(name: &str) -> Result<File, Failure> {
         return Err(Failure::Usage(format!("{name} is a directory; pass the files in it")));
     }
 
-    File::open(name).map_err(|error| {
-        let hint = format!("To mount the current directory: {MOUNT_COMMAND} …");
-        let explanation = container::explain_file_error_with_hint(&error, &hint);
-        Failure::Usage(format!("cannot read {name}: {explanation}"))
-    })
+    File::open(name)
+        .map_err(|error| Failure::Usage(format!("cannot read {name}: {}", container::explain_file_error(&error))))
 }
 
 fn to_failure(error: LogReadError) -> Failure {

@@ -9,9 +9,9 @@ use std::path::Path;
 
 use raft_lab::settings::node::IMAGE_VARIABLE;
 
-/// The default hint for mounting the user's files. It suggests `docker compose run` rather than `docker run`, because
-/// only the former joins the cluster's network, which some commands need.
-const MOUNT_HINT: &str = "To mount the current directory: docker compose run --rm -v \"${PWD}:/w\" -w /w client …";
+/// The start of the command that runs the client on files in the current directory. The option `-l` clears a label of
+/// the image, which keeps the command's output out of `docker compose up`.
+const MOUNT_COMMAND: &str = r#"docker run --rm -l com.docker.compose.project -v "${PWD}:/w" -w /w raft-lab client"#;
 /// The hint for a permission error. On Linux, a mounted file belongs to its owner on the host, so the container's
 /// default user may lack access to it.
 const USER_HINT: &str = "On Linux, add -u \"$(id -u)\" after run --rm. With rootless Docker or SELinux, see \
@@ -29,7 +29,7 @@ pub fn lacks_standard_input() -> bool {
 
 /// Formats the error for a user-specified file or directory that cannot be opened. In a container, adds a hint.
 pub fn explain_file_error(error: &io::Error) -> String {
-    explain_file_error_with_hint(error, MOUNT_HINT)
+    explain_file_error_with_hint(error, &format!("To mount the current directory: {MOUNT_COMMAND} …"))
 }
 
 /// Like [`explain_file_error`], but with a custom hint for mounting the files.

@@ -18,8 +18,8 @@ use std::process;
 use raft_lab::files;
 use raft_lab::text::escape_free_text;
 
-use super::container;
 use super::output::{Failure, ignore_closed_output, print_raw};
+use super::{container, shell};
 
 /// The number of bytes at the start of an existing file that are inspected to recognise its format.
 const HEAD_BYTES: u64 = 4096;
@@ -35,6 +35,16 @@ pub struct OutputFileKind {
     /// Takes the start of an existing file, and returns true if it has this kind's format. It must also accept files
     /// that older versions of this program wrote.
     pub has_expected_format: fn(&str) -> bool,
+    pub in_container: WayOut,
+}
+
+/// How a file gets out of a container. An error message recommends it.
+#[derive(Clone, Copy)]
+pub enum WayOut {
+    /// The user redirects standard output. This needs no mount, so it works with `docker exec`.
+    Redirect,
+    /// The user mounts a directory.
+    Mount,
 }
 
 /// An open output file.
@@ -123,7 +133,7 @@ impl OutputFileKind {
     /// Opens or creates the file, and locks it. Also returns the *resolved* path: `path`, or its target if it is a
     /// symlink.
     fn open_and_lock(&self, path: &Path) -> Result<(PathBuf, File), Failure> {
-        let to_failure = |error| write_failure(self.flag, path, &error);
+        let to_failure = |error| self.open_failure(path, &error);
 
         // Request read access too, because Windows cannot lock a file that is open only for appending.
         let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(to_failure)?;
@@ -138,6 +148,20 @@ impl OutputFileKind {
             return Ok((target, file));
         }
         Ok((path.to_owned(), file))
+    }
+
+    fn open_failure(&self, path: &Path, error: &io::Error) -> Failure {
+        if matches!(self.in_container, WayOut::Mount) || !container::in_project_container() {
+            return write_failure(self.flag, path, error);
+        }
+
+        let flag = self.flag;
+        let name = display_name(path);
+        let quoted_name = shell::quote_word(&name);
+        Failure::Failed(format!(
+            "{flag}: cannot write {name}: {error}. This is a container. To get the file on your machine, redirect the \
+             output: {flag} - > {quoted_name}"
+        ))
     }
 
     /// Returns the usage error for a file that must not be overwritten.

@@ -586,6 +586,9 @@ fn image_is_set_up_correctly(_: &ComposeCluster) {
         ["$(id -u)", "rootless", "SELinux", "troubleshooting.md"].iter().all(|part| stderr.contains(part)),
         "{stderr}"
     );
+    // The directory of `docker exec` is not writable, and a file in it would be of no use.
+    let stderr = String::from_utf8(run_in_shell("docker exec node_1 client columns --html x.html", "").stderr).unwrap();
+    assert!(stderr.contains("--html - > x.html") && !stderr.contains("id -u"), "{stderr}");
     // Neither the health check nor `client status` may cause a log line. Ignore the lines that a leader logs for reads.
     let logs = docker(&["logs", "node_2"]).replace(" CLIENT     read: ", "");
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");

@@ -14,7 +14,7 @@ use std::time::Instant;
 use raft_lab::text::{number, quote};
 use raft_lab::types::EntryId;
 
-use crate::terminal::file::{OutputFileKind, OutputWriter};
+use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
 use crate::terminal::output::Failure;
 
 /// Describes the file, so that `--history` can refuse to overwrite a file of another kind.
@@ -22,6 +22,7 @@ pub const HISTORY_FILE: OutputFileKind = OutputFileKind {
     flag: "--history",
     description: "a history of client bench",
     has_expected_format: starts_like_history_line,
+    in_container: WayOut::Redirect,
 };
 
 /// A finished read or write.

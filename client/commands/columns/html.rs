@@ -12,13 +12,14 @@ use crate::commands::verify::verdict::{Outcome, judge_run};
 use crate::json::{Json, members};
 use crate::log_output::saved_logs::ensure_memory_to_check;
 use crate::page::{self, browser};
-use crate::terminal::file::{OutputFileKind, OutputWriter};
+use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
 use crate::terminal::output::{Failure, pluralize, print_line};
 
 const HTML_FILE: OutputFileKind = OutputFileKind {
     flag: "--html",
     description: "a page of client columns",
     has_expected_format: browser::is_standalone_page,
+    in_container: WayOut::Redirect,
 };
 /// The maximum number of rows in an HTML page. Browsers become slow with more.
 const MAX_PAGE_ROWS: usize = 20_000;

@@ -13,13 +13,17 @@ use raft_lab::types::field::parse_node_id;
 
 use crate::stories::scenario::narrator::Narrator;
 use crate::stories::scenario::runnable_story::RunnableStory;
-use crate::terminal::file::{OutputFileKind, OutputWriter};
+use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
 use crate::terminal::output::Failure;
 use crate::terminal::{container, shell};
 
 /// The kind of file that `--keep` writes. `open` refuses to overwrite a file whose content is not log output.
-const LOG_FILE: OutputFileKind =
-    OutputFileKind { flag: "--keep", description: "log output of client scenario", has_expected_format: is_log_output };
+const LOG_FILE: OutputFileKind = OutputFileKind {
+    flag: "--keep",
+    description: "log output of client scenario",
+    has_expected_format: is_log_output,
+    in_container: WayOut::Mount,
+};
 
 /// Returns whether the text starts like a log line: with a time of day and a node name, as in `12:00:01.250 node_1 …`.
 fn is_log_output(text: &str) -> bool {

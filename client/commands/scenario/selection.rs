@@ -107,7 +107,8 @@ fn read_file_or_stdin(selector: &str) -> Result<String, Failure> {
 fn explain_bad_selector(selector: &str, open_error: &io::Error) -> String {
     let looks_like_path = selector.contains(['.', '/', '\\']);
     if looks_like_path {
-        let reason = container::explain_file_error(open_error);
+        let hint = "To pass your file in bash or zsh: docker exec -i lab client scenario - < FILE";
+        let reason = container::explain_file_error_with_hint(open_error, hint);
         return format!("{selector}: {reason}");
     }
 

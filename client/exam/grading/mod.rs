@@ -52,7 +52,7 @@ use submissions::Submissions;
 use crate::exam::csv;
 use crate::exam::student::processes::Python;
 use crate::page::browser;
-use crate::terminal::file::{OutputFileKind, OutputWriter, read_head};
+use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut, read_head};
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{
     Failure, as_usage_error, combine_exit_codes, print_ignoring_closed_output, print_stderr,
@@ -64,6 +64,7 @@ const CSV_FILE: OutputFileKind = OutputFileKind {
     flag: "--csv",
     description: "a table of client exam",
     has_expected_format: grade_table::is_grade_table,
+    in_container: WayOut::Mount,
 };
 
 /// Runs `client exam`. Returns an error with the exit code if a graded check has not passed.

@@ -15,7 +15,7 @@ use super::report::replay_command;
 use super::result::{CheckError, CheckFailure};
 use crate::json::Json;
 use crate::page::browser;
-use crate::terminal::file::{OutputFileKind, read_head};
+use crate::terminal::file::{OutputFileKind, WayOut, read_head};
 use crate::terminal::output::Failure;
 
 /// Opening a file through this refuses to overwrite an existing file that is not such a page.
@@ -23,6 +23,7 @@ const HTML_FILE: OutputFileKind = OutputFileKind {
     flag: "--save",
     description: "a page of client exam",
     has_expected_format: browser::is_standalone_page,
+    in_container: WayOut::Mount,
 };
 
 /// The directory of `--save`.

@@ -62,5 +62,19 @@ fn exam_dockerfile_keeps_workdir_entrypoint_and_user() {
 fn missing_file_error_in_container_suggests_mounting() {
     // Set `RAFT_LAB_IMAGE` to imitate the project's Docker image, where the user's files are missing unless mounted.
     let output = client_command(&[], &["play", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
-    assert_failure(&output, 2, &["docker compose run --rm -v "]);
+    assert_failure(&output, 2, &["docker run --rm -l com.docker.compose.project -v "]);
+
+    let output = client_command(&[], &["scenario", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
+    assert_failure(&output, 2, &["docker exec -i lab client scenario - < FILE"]);
+}
+
+#[test]
+fn output_file_error_in_container_suggests_redirecting() {
+    for (words, advice) in [
+        (&["columns", "--html", "nowhere/Zoë 1.html"][..], "redirect the output: --html - > 'nowhere/Zoë 1.html'"),
+        (&["--cluster", "127.0.0.1:1", "bench", "--history", "nowhere/h"], "redirect the output: --history - > "),
+    ] {
+        let output = client_command(&[], words).env("RAFT_LAB_IMAGE", "1").output().unwrap();
+        assert_failure(&output, 1, &[advice]);
+    }
 }
