@@ -13,12 +13,12 @@ use raft_lab::text::{escape_free_text, number, quote_excerpt};
 use crate::os::thread::start_thread;
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::output::Failure;
 
 /// Where `client cluster` keeps its runs, relative to the current directory.
 pub const LOCAL_RUNS_DIR: &str = "runs";
 /// The command that checks the newest run under Compose.
-pub const CHECK_COMMAND: &str = "docker compose run --rm client verify";
+pub const CHECK_COMMAND: &str = "docker exec lab client verify";
 /// The list shows this many runs before the selected one, and as many after it.
 const LISTED_NEIGHBOURS: usize = 4;
 /// How long to wait for input on a pipe. The pipe alone means nothing: `docker compose run -T` always provides one,
@@ -33,26 +33,57 @@ pub fn runs_dir() -> PathBuf {
     }
 }
 
-/// Returns the run that `--run` names, or else the newest. Lists the runs around it on standard error.
-pub fn select(command: &str, arguments: &Arguments) -> Result<Run, Failure> {
+/// One of the kept runs, together with the others.
+pub struct Selection {
+    /// Oldest first.
+    all_runs: Vec<Run>,
+    index: usize,
+}
+
+impl Selection {
+    pub fn run(&self) -> &Run {
+        &self.all_runs[self.index]
+    }
+
+    /// Returns the runs that are not selected, newest first.
+    pub fn others(&self) -> impl Iterator<Item = &Run> {
+        self.all_runs.iter().rev().filter(|run| *run != self.run())
+    }
+
+    /// Lists the runs around the selected one. The text is empty if there is only one run.
+    pub fn format_list(&self) -> String {
+        if self.all_runs.len() == 1 {
+            return String::new();
+        }
+        format_list(&self.all_runs, self.index, &runs_dir())
+    }
+}
+
+/// Selects the run that `--run` names, or else the newest.
+pub fn select(command: &str, arguments: &Arguments) -> Result<Selection, Failure> {
     let wanted_number = parse_run_flag(arguments)?;
-    if wanted_number.is_none() && has_piped_input()? {
-        // A verdict on the newest run would be taken for one on that input.
+    let all_runs = all(command, arguments)?;
+
+    let index = match wanted_number {
+        Some(number) => find(&all_runs, number)?,
+        None => find_newest(&all_runs, &runs_dir())?,
+    };
+    Ok(Selection { all_runs, index })
+}
+
+/// Returns all runs, oldest first. Fails if there is none.
+pub fn all(command: &str, arguments: &Arguments) -> Result<Vec<Run>, Failure> {
+    if !arguments.has("--run") && has_piped_input()? {
+        // A verdict on a kept run would be taken for one on that input.
         return Err(Failure::Usage("to read standard input, add -. To read a kept run, add --run N".to_string()));
     }
 
     let dir = runs_dir();
-    let mut all_runs = list(&dir)?;
+    let all_runs = list(&dir)?;
     if all_runs.is_empty() {
         return Err(no_runs_error(command, &dir));
     }
-
-    let index = match wanted_number {
-        Some(number) => find(&all_runs, number)?,
-        None => find_newest(&all_runs, &dir)?,
-    };
-    print_stderr(format_list(&all_runs, index, &dir));
-    Ok(all_runs.swap_remove(index))
+    Ok(all_runs)
 }
 
 /// Formats the error for a file or directory of the runs that cannot be read.
@@ -65,7 +96,7 @@ fn parse_run_flag(arguments: &Arguments) -> Result<Option<u64>, Failure> {
     let Some(run_number) = number(text) else {
         return Err(Failure::Usage(format!(
             "--run: expected a number, got {}. Each start of the cluster is one run, which can contain all of the \
-             assignment's examples. To show one of those, use `client columns` with --from and --to",
+             assignment's examples. `client report` shows those",
             quote_excerpt(text)
         )));
     };
@@ -97,7 +128,7 @@ fn list(dir: &Path) -> Result<Vec<Run>, Failure> {
 
 fn no_runs_error(command: &str, dir: &Path) -> Failure {
     let advice = if container::in_project_container() {
-        format!("After `docker compose up --build`, run `docker compose run --rm client {command}`")
+        format!("After `docker compose up --build`, run `docker exec lab client {command}`")
     } else {
         "Without Docker, use the directory in which you started `client cluster`".to_string()
     };

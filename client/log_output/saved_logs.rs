@@ -5,7 +5,7 @@
 //! may contain several [runs](raft_lab::runs). It does not show where one ends, so the reader can tell only those of
 //! different clusters apart.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use raft_lab::text::number;
 use raft_lab::verify::logs::{LogReadError, LogReader, Logs, MAX_LINES};
 use raft_lab::{runs, stdio};
 
-use super::kept_runs::{self, CHECK_COMMAND};
+use super::kept_runs::{self, CHECK_COMMAND, Selection};
 use crate::terminal::container;
 use crate::terminal::options::Arguments;
-use crate::terminal::output::Failure;
+use crate::terminal::output::{Failure, print_stderr};
 
 /// Stands in for the command that saves the log output, which differs with and without Docker.
 const SAVE_HINT: &str = "see \"How to save the log output\" in client/docs/verify.md";
@@ -42,15 +42,16 @@ pub enum Input<'a> {
     /// The name `-` means standard input.
     Files(&'a [String]),
     /// The directory of a run.
-    KeptRun(PathBuf),
+    RunDir(PathBuf),
+    /// The run that `--run` names, or the newest.
+    KeptRun(Selection),
 }
 
 impl<'a> Input<'a> {
     /// Returns the files or the run's directory among the arguments. If there are none, selects a kept run.
     pub fn from_arguments(command: &str, arguments: &'a Arguments) -> Result<Input<'a>, Failure> {
         if arguments.positional.is_empty() {
-            let run = kept_runs::select(command, arguments)?;
-            return Ok(Input::KeptRun(run.dir));
+            return Ok(Input::KeptRun(kept_runs::select(command, arguments)?));
         }
 
         if arguments.has("--run") {
@@ -59,32 +60,56 @@ impl<'a> Input<'a> {
         if let [name] = &arguments.positional[..]
             && runs::is_run(Path::new(name))
         {
-            return Ok(Input::KeptRun(PathBuf::from(name)));
+            return Ok(Input::RunDir(PathBuf::from(name)));
         }
         Ok(Input::Files(&arguments.positional))
+    }
+
+    /// If the input is one of several kept runs, lists them on standard error.
+    pub fn list_runs(&self) {
+        if let Input::KeptRun(selection) = self {
+            print_stderr(selection.format_list());
+        }
     }
 
     /// Passes the input to `reader`, and returns it.
     pub fn read(&self, reader: LogReader) -> Result<LogReader, Failure> {
         match self {
             Input::Files(names) => read_files(reader, names),
-            Input::KeptRun(dir) => read_run(reader, dir),
+            Input::RunDir(dir) => read_run(reader, dir),
+            Input::KeptRun(selection) => read_run(reader, &selection.run().dir),
         }
+    }
+
+    /// Returns the name of the run, or the names of the files.
+    pub fn name(&self) -> String {
+        match self {
+            Input::Files(names) => names.join(", "),
+            Input::RunDir(dir) => run_name(dir),
+            Input::KeptRun(selection) => run_name(&selection.run().dir),
+        }
+    }
+
+    /// Returns the name of `part`, which is one of the runs that [`Logs::split`] has found in this input.
+    pub fn name_of(&self, part: &Logs) -> String {
+        let Input::Files(_) = self else { return self.name() };
+
+        let file_indexes: BTreeSet<usize> = part.lines.iter().map(|line| line.place.file as usize).collect();
+        let names: Vec<&str> = file_indexes.iter().map(|&index| part.files[index].as_str()).collect();
+        names.join(", ")
     }
 
     /// Formats the error for input that has no valid log lines, and suggests a fix.
     pub fn no_lines_error(&self, logs: &Logs) -> String {
-        match self {
-            Input::Files(_) => no_lines_in_files_error(logs),
-            Input::KeptRun(dir) => {
-                format!("{} has no log lines; look for an error in the nodes' own output", run_name(dir))
-            }
+        if let Input::Files(_) = self {
+            return no_lines_in_files_error(logs);
         }
+        format!("{} has no log lines; look for an error in the nodes' own output", self.name())
     }
 }
 
 /// Returns a name such as `run 7`, or the path if the user has renamed the directory.
-pub fn run_name(dir: &Path) -> String {
+fn run_name(dir: &Path) -> String {
     let dir_name = dir.file_name().unwrap_or_default().to_string_lossy();
     match number(&dir_name) {
         Some(run_number) => format!("run {run_number}"),

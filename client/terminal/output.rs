@@ -155,6 +155,12 @@ pub fn repeat_on_terminal(text: &str) {
     }
 }
 
+/// Returns true if standard error may end up in the same file as standard output. `docker exec -t` gives both the same
+/// terminal, even if the user redirects its output.
+pub fn may_share_output() -> bool {
+    io::stdout().is_terminal() && io::stderr().is_terminal()
+}
+
 /// Writes to standard error, ignoring write errors.
 pub fn print_stderr(text: impl Display) {
     write_to_stderr(&escape_controls(&text.to_string()));

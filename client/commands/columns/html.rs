@@ -13,7 +13,7 @@ use crate::json::{Json, members};
 use crate::log_output::saved_logs::ensure_memory_to_check;
 use crate::page::{self, browser};
 use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
-use crate::terminal::output::{Failure, pluralize, print_line};
+use crate::terminal::output::{Failure, may_share_output, pluralize, print_line};
 
 const HTML_FILE: OutputFileKind = OutputFileKind {
     flag: "--html",
@@ -37,6 +37,11 @@ impl<'a> PageFile<'a> {
     pub fn open(name: &'a str) -> Result<PageFile<'a>, Failure> {
         let writer = HTML_FILE.open(name.as_ref())?;
         Ok(PageFile { name, writer })
+    }
+
+    /// Returns true if a message on standard error could become a part of the page.
+    pub fn may_include_stderr(&self) -> bool {
+        self.writer.is_stdout() && may_share_output()
     }
 
     /// Writes the page, and prints a summary unless the page itself went to standard output.

@@ -103,7 +103,8 @@ fn stored_run_is_checked_shown_and_saved() {
 
     let table = run_client(&dir, &["columns", "--width=200"]);
     assert!(utf8(&table.stdout).contains("\"größer\""), "{table:?}");
-    assert!(utf8(&table.stderr).contains(" ago, 3 nodes, pre-vote on, "), "{table:?}");
+    assert_eq!(utf8(&table.stderr), "", "a single run needs no list");
+    assert_eq!(utf8(&run_client(&dir, &["verify"]).stderr), "");
 
     fs::write(dir.path().join("run.log"), saved_output(&dir, &[])).unwrap();
     assert_verdict(&dir, &["run.log"], "run.log: PASS");
@@ -163,7 +164,34 @@ fn long_list_of_runs_shows_those_near_the_selected_one() {
     let rows = Vec::from_iter(utf8(&output.stderr).lines().skip(1).map(|row| row.split(':').next().unwrap().trim()));
     let expected = "… from run 1,run 8,run 9,run 10,run 11,> run 12,run 13,run 14,run 15,run 16,… to run 30,";
     assert_eq!(rows.join(","), expected);
+    assert!(utf8(&output.stderr).contains(" ago, 3 nodes, pre-vote on, "), "{output:?}");
     assert_verdict(&dir, &[], "run 30: PASS");
+}
+
+#[test]
+fn empty_range_names_the_run_that_has_it() {
+    let dir = stored_run();
+    let time = saved_output(&dir, &[])[..8].to_string();
+    // The nodes of run 3 have printed nothing yet.
+    let line = "03:00:00.000 node_2 t1  FOLLOWER  HEARTBEAT  received from leader node_1\n";
+    for (number, text) in [(2, line), (3, "")] {
+        let run_dir = dir.path().join(format!("runs/{number}"));
+        fs::create_dir(&run_dir).unwrap();
+        fs::write(run_dir.join("settings"), "").unwrap();
+        fs::write(run_dir.join("node_2.1.log"), text).unwrap();
+    }
+
+    let range = ["columns", "--from", &time, "--to", &time];
+    for (selection, error) in [(&[][..], "run 3 has no log lines"), (&["--run", "2"], "covers 03:00:00.000 to")] {
+        let output = run_client(&dir, &[&range[..], selection].concat());
+        let stderr = utf8(&output.stderr);
+        assert!(stderr.contains(error) && output.status.code() == Some(1), "{output:?}");
+        assert!(stderr.ends_with("\nhelp: run 1 has lines at that time. Select it with --run 1\n"), "{stderr}");
+    }
+    assert!(run_client(&dir, &[&range[..], &["--run", "1"]].concat()).status.success());
+
+    let output = run_client(&dir, &["columns", "--from", "03:01", "--to", "03:02", "--run", "2"]);
+    assert!(utf8(&output.stderr).ends_with("covers 03:00:00.000 to 03:00:00.000\n"), "{output:?}");
 }
 
 #[test]

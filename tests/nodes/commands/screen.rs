@@ -11,7 +11,7 @@ use super::cluster::client_command;
 use crate::common::client_harness::utf8;
 use crate::common::{KillOnDrop, TempDir, TestCluster, wait_until};
 
-const HELP: &str = "`docker compose run --rm client verify`";
+const HELP: &str = "`docker exec lab client verify`";
 
 /// Runs the client on a file that contains `text`.
 fn run_on_text(arguments: &[&str], text: &str) -> Output {
