@@ -3,7 +3,6 @@
 //! The page contains the lines twice: as JSON, from which its script draws the diagram, and as plain text for browsers
 //! without JavaScript. A row of the table is *visible* unless `--from`, `--to` or `--no-heartbeats` hides it.
 
-use raft_lab::event::quotes;
 use raft_lab::text::escape_free_text;
 use raft_lab::verify::logs::{Logs, check_properties};
 
@@ -11,6 +10,7 @@ use super::table::{Row, Table};
 use crate::commands::verify::verdict::{Outcome, judge_run};
 use crate::json::{Json, members};
 use crate::log_output::saved_logs::ensure_memory_to_check;
+use crate::page::markup::line_to_html;
 use crate::page::{self, browser};
 use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
 use crate::terminal::output::{Failure, may_share_output, pluralize, print_line};
@@ -142,39 +142,6 @@ fn page_verdict(logs: &Logs) -> Json {
 
 /// Formats the visible lines for browsers without JavaScript.
 fn lines_as_html(table: &Table) -> String {
-    let text: String = table.visible_rows().map(|row| format!("{}\n", row.line.event)).collect();
-    let escaped_text = text.replace('&', "&amp;").replace('<', "&lt;");
-
-    let mut html = String::from("<p>Times are UTC.</p>\n<pre class=\"notranslate\" translate=\"no\">");
-    for line in escaped_text.lines() {
-        push_with_isolated_strings(&mut html, line);
-        html.push('\n');
-    }
-    html.push_str("</pre>");
-    html
-}
-
-/// Appends `line`, and wraps each quoted string in `<bdi>`, so that right-to-left text does not reorder the rest of the
-/// line. For example, `COMMIT 2@1 "a"` becomes `COMMIT 2@1 <bdi>"a"</bdi>`.
-fn push_with_isolated_strings(html: &mut String, line: &str) {
-    let mut quote_tracker = quotes::scanner_for(line);
-    let mut was_in_string = false;
-
-    for c in line.chars() {
-        // `step` returns true for the opening quote, and false for the closing quote.
-        let is_in_string = quote_tracker.step(c);
-        if is_in_string && !was_in_string {
-            html.push_str("<bdi>\"");
-        } else if was_in_string && !is_in_string {
-            html.push_str("\"</bdi>");
-        } else {
-            html.push(c);
-        }
-        was_in_string = is_in_string;
-    }
-
-    // Close the element even if the closing quote is missing.
-    if was_in_string {
-        html.push_str("</bdi>");
-    }
+    let lines: String = table.visible_rows().map(|row| line_to_html(&row.line.event.to_string()) + "\n").collect();
+    format!("<p>Times are UTC.</p>\n<pre class=\"notranslate\" translate=\"no\">{lines}</pre>")
 }

@@ -160,8 +160,7 @@ impl<'a> Renderer<'a> {
     /// Adds the row's message, wrapped to the width of its node's column. Only the first line shows the time.
     fn push_message(&mut self, row: &Row) {
         let event = &row.line.event;
-        let missing_lines_note = if row.line.after_hole { "(lines are missing before this one) " } else { "" };
-        let message = format!("{missing_lines_note}{}", event.short_text());
+        let message = format!("{}{}", row.hole_notice(), event.short_text());
         let message_lines = wrap(&message, self.text_width());
 
         for (index, message_line) in message_lines.iter().enumerate() {

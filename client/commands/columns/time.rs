@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use raft_lab::order::DAY;
 use raft_lab::text::TimeOfDay;
+use raft_lab::verify::logs::LogLine;
 
 use crate::terminal::output::Failure;
 
@@ -122,6 +123,13 @@ fn timestamp(day_index: u64, time_of_day: Duration) -> Duration {
 /// Returns zero for a time within the log.
 fn distance_from_log(time: Duration, log_start: Duration, log_end: Duration) -> Duration {
     if time < log_start { log_start - time } else { time.saturating_sub(log_end) }
+}
+
+/// Returns the timestamps of the earliest and latest lines.
+pub fn range_of(lines: &[LogLine]) -> (Duration, Duration) {
+    let earliest = lines.iter().map(|line| line.event.at).min();
+    let latest = lines.iter().map(|line| line.event.at).max();
+    (earliest.unwrap_or_default(), latest.unwrap_or_default())
 }
 
 /// Formats a timestamp in the syntax of `--from`. After the first day of the log, the result includes the day number,

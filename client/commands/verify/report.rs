@@ -1,4 +1,4 @@
-//! Formats the report of `client verify`, which is meant to fit on one screen. A shortened example:
+//! Formats the report of `client verify`, which is meant to fit on two screens. A shortened example:
 //!
 //! ```text
 //! 96 lines from node_1, node_2, node_3 (02:30:43.924 to 02:30:46.054)
@@ -9,6 +9,8 @@
 //! PASS  Election Safety (at most one leader per term, §5.2)    elections: 2
 //!
 //! Checklist for the assignment ("not seen" is not a failure)
+//! …
+//! seen      typical run: --from 02:30:43.924 --to 02:30:44.712
 //! not seen  split vote: no line shows a split vote
 //! ```
 //!
@@ -32,12 +34,9 @@ const PROPERTY_WIDTH: usize = 53;
 /// The indentation that aligns text with the column of properties.
 const PROPERTY_INDENT: usize = 6;
 /// The indentation of the log lines that are quoted below a violation.
-const VIOLATION_QUOTE_INDENT: usize = 8;
-/// The indentation of the log lines that are quoted below a checklist item.
-const CHECKLIST_QUOTE_INDENT: usize = 12;
-/// The maximum number of log lines quoted per checklist item. The largest cluster in the Compose file has five nodes,
-/// so this allows one line per node.
-const MAX_QUOTED_LINES: usize = 5;
+const QUOTE_INDENT: usize = 8;
+const CHECKLIST_HEADING: &str = "Checklist for the assignment (\"not seen\" is not a failure)
+`client report` shows the examples, and `client columns` takes these times";
 
 // ANSI escape sequences for the label at the start of a row.
 const RED: &str = "\x1b[31m";
@@ -160,24 +159,21 @@ impl Report<'_> {
         self.push_indented(PROPERTY_INDENT, &format!("{explanation}{remark}"));
 
         if let Some(contradicted_line) = contradicted_line {
-            self.push_quote(VIOLATION_QUOTE_INDENT, *contradicted_line);
+            self.push_quote(*contradicted_line);
         }
-        self.push_quote(VIOLATION_QUOTE_INDENT, *violating_line);
+        self.push_quote(*violating_line);
     }
 
     fn push_checklist(&mut self, checklist: &[(&str, Observation)]) {
-        self.text += "\nChecklist for the assignment (\"not seen\" is not a failure)\n";
+        self.text += &format!("\n{CHECKLIST_HEADING}\n");
 
         for (item_name, observation) in checklist {
-            match observation {
-                Observation::Seen { description, positions } => {
-                    self.push_row("seen    ", GREEN, &format!("{item_name}: {description}"));
-                    for position in positions.iter().take(MAX_QUOTED_LINES) {
-                        self.push_quote(CHECKLIST_QUOTE_INDENT, *position);
-                    }
-                }
-                Observation::NotSeen(reason) => self.push_row("not seen", YELLOW, &format!("{item_name}: {reason}")),
-            }
+            let (label, color, text) = match observation {
+                Observation::Seen(text) => ("seen    ", GREEN, text),
+                Observation::Partly(text) => ("partly  ", YELLOW, text),
+                Observation::NotSeen(text) => ("not seen", YELLOW, text),
+            };
+            self.push_row(label, color, &format!("{item_name}: {text}"));
         }
     }
 }
@@ -205,10 +201,10 @@ impl Report<'_> {
     }
 
     /// Quotes `logs.lines[position]`, prefixed with its file name and line number.
-    fn push_quote(&mut self, indent: usize, position: usize) {
+    fn push_quote(&mut self, position: usize) {
         let Some(line) = self.logs.lines.get(position) else { return };
 
-        let margin = " ".repeat(indent);
+        let margin = " ".repeat(QUOTE_INDENT);
         let file_and_line = self.logs.format_place(line.place);
         self.text += &format!("{margin}{file_and_line}  {}\n", line.event);
     }

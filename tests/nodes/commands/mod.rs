@@ -27,6 +27,7 @@ mod nonblocking;
 mod output_files;
 mod play;
 mod quoted;
+mod report;
 mod resume;
 mod scenario;
 mod screen;

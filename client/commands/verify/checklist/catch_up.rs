@@ -28,10 +28,7 @@ struct Restart {
 /// How far a restarted node has got.
 #[derive(PartialEq)]
 enum Progress {
-    /// `position` is that of the first line in which the node's commit index reaches the target.
-    CaughtUp {
-        position: usize,
-    },
+    CaughtUp,
     /// The node was stopped again before it had time to catch up. This is not held against it.
     StoppedEarly,
     /// The node has joined the cluster, but has not reached the target.
@@ -56,13 +53,9 @@ pub fn find_catch_up(lines: &[LogLine], processes: &[Process]) -> Observation {
     let mut caught_up = Vec::new();
     let mut stopped_early = Vec::new();
     let mut failed = Vec::new();
-    let mut positions_to_quote = Vec::new();
     for restart in &restarts {
         match restart.progress {
-            Progress::CaughtUp { position } => {
-                caught_up.push(restart);
-                positions_to_quote.extend([restart.first_position, position]);
-            }
+            Progress::CaughtUp => caught_up.push(restart),
             Progress::StoppedEarly => stopped_early.push(restart),
             Progress::Behind | Progress::NeverJoined => failed.push(restart),
         }
@@ -78,11 +71,7 @@ pub fn find_catch_up(lines: &[LogLine], processes: &[Process]) -> Observation {
         description += &format!(". At another time, {}", describe_stopped_early(&stopped_early));
     }
 
-    if is_seen {
-        Observation::Seen { description, positions: positions_to_quote }
-    } else {
-        Observation::NotSeen(description)
-    }
+    if is_seen { Observation::Seen(description) } else { Observation::NotSeen(description) }
 }
 
 fn describe_caught_up(caught_up: &[&Restart]) -> String {
@@ -128,7 +117,7 @@ fn find_restarts(lines: &[LogLine], processes: &[Process]) -> Vec<Restart> {
 
     let mut restarts = Vec::new();
     for process in processes {
-        if process.is_restart && !imitates_stopped_node(lines, process) {
+        if process.is_restart && !process.imitates_stopped_node(lines) {
             let target_index = max_commit_before[process.first_position];
             let progress = measure_progress(lines, process, target_index);
             restarts.push(Restart {
@@ -155,27 +144,11 @@ fn max_commit_before_each_line(lines: &[LogLine]) -> Vec<Index> {
     max_commit_before
 }
 
-/// Returns true for a process that seems to stand in for a stopped node. Its start does not count as a restart.
-///
-/// `client scenario --live` runs a script on the user's cluster. It could not start a stopped node there, so it uses
-/// injected crashes, after which the node restarts itself:
-///
-/// 1. To "stop" a node, it crashes the node, and isolates the new process from its peers. This is the stand-in.
-/// 2. To "restart" the node, it crashes the stand-in. The next process joins the cluster.
-fn imitates_stopped_node(lines: &[LogLine], process: &Process) -> bool {
-    // The kind of fault is not checked: a FAULT line directly before the node's next start is taken as a crash.
-    let ends_with_injected_fault = matches!(lines[process.last_position].event.kind, EventKind::Fault { .. });
-    let has_crashed = ends_with_injected_fault && process.next_start_position.is_some();
-    has_crashed && !process.has_joined_cluster(lines)
-}
-
 fn measure_progress(lines: &[LogLine], process: &Process, target_index: Index) -> Progress {
-    let reaches_target = |line: &LogLine| commit_index(line).is_some_and(|index| index >= target_index);
-    let target_position = process.own_positions(lines).find(|&position| reaches_target(&lines[position]));
-    let has_joined = process.has_joined_cluster(lines);
+    let has_joined = process.has_joined_cluster();
 
-    if has_joined && let Some(position) = target_position {
-        Progress::CaughtUp { position }
+    if has_joined && process.find_commit(lines, target_index).is_some() {
+        Progress::CaughtUp
     } else if was_stopped_early(lines, process) {
         Progress::StoppedEarly
     } else if has_joined {

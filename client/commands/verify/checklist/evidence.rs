@@ -1,14 +1,16 @@
 //! What the searches for the checklist's items share: their result type, and the facts that they read from a log line.
 //! An item is a situation that a run may show, such as a split vote.
 
-use raft_lab::event::EventKind;
+use raft_lab::event::{EventKind, Source};
 use raft_lab::types::{EntryId, Index, Role};
 use raft_lab::verify::logs::LogLine;
 
 /// The result for one item of the checklist.
 pub enum Observation {
-    /// The log output shows the item. `positions` are the indexes of the relevant lines in `Logs::lines`.
-    Seen { description: String, positions: Vec<usize> },
+    /// The log output shows the item. Contains what it shows, or where.
+    Seen(String),
+    /// The log output shows only the beginning of the item.
+    Partly(String),
     /// The log output does not show the item, or shows the opposite, such as a node that did not catch up. Contains
     /// the reason. The report does not count it as a failure.
     NotSeen(String),
@@ -21,6 +23,14 @@ pub fn not_seen(reason: &str) -> Observation {
 /// Returns true for a line like `node_1 t1 LEADER STATE candidate -> leader: 2 of 3 votes`.
 pub fn is_election_win(line: &LogLine) -> bool {
     line.event.role == Role::Leader && matches!(line.event.kind, EventKind::State { .. })
+}
+
+pub fn is_heartbeat_sent(line: &LogLine) -> bool {
+    matches!(line.event.kind, EventKind::HeartbeatSent { .. })
+}
+
+pub fn is_client_append(line: &LogLine) -> bool {
+    matches!(line.event.kind, EventKind::Append { source: Source::Client, .. })
 }
 
 /// Returns the node's commit index, if the line shows it.

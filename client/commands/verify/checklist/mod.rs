@@ -1,62 +1,72 @@
-//! The checklist at the end of the report of `client verify`.
+//! Searches a run for the situations that the university assignment asks a student to demonstrate.
 //!
-//! The project is used for a university assignment, in which a student must demonstrate certain situations, such as a
-//! split vote. The checklist has one item per situation. For each item, a function in a submodule searches the nodes'
-//! log output for the lines that show the situation.
+//! [`find_examples`] finds the assignment's four examples. `client report` shows their lines. The checklist at the end
+//! of `client verify` says where they are, and adds two items about the whole run.
 
+mod absences;
 mod catch_up;
-mod commits;
-mod dead_nodes;
+mod dead_follower;
+mod dead_leader;
 mod evidence;
+mod example;
+mod logs_in_sync;
 mod processes;
 mod split_vote;
+#[cfg(test)]
+mod tests;
+mod timeline;
+mod typical_run;
 
 use raft_lab::verify::logs::Logs;
 
+use crate::commands::columns::time;
 pub use catch_up::describe_nodes_that_never_joined;
 pub use evidence::{Observation, is_election_win};
+pub use example::{Example, Finding, Flaw, Topic};
+use timeline::Timeline;
 
-/// Returns the name and result of each item. The first four items are the example runs that the assignment shows.
-/// README.md lists them under the same names.
-pub fn evaluate(logs: &Logs) -> [(&'static str, Observation); 6] {
-    let lines = &logs.lines;
-    let processes = processes::find_processes(lines);
+/// Returns the most complete example of each topic, and of those the newest. `logs` is one run.
+pub fn find_examples(logs: &Logs) -> [(Topic, Finding); 4] {
+    find_in_timeline(logs, &Timeline::new(&logs.lines))
+}
 
+fn find_in_timeline(logs: &Logs, timeline: &Timeline) -> [(Topic, Finding); 4] {
     [
-        ("typical run", commits::find_typical_run(lines)),
-        ("split vote", split_vote::find_split_vote(logs)),
-        ("dead leader", dead_nodes::find_dead_leader(lines, &processes)),
-        ("dead follower", dead_nodes::find_dead_follower(lines, &processes)),
-        ("catch-up", catch_up::find_catch_up(lines, &processes)),
-        ("logs in sync", commits::find_logs_in_sync(logs)),
+        (Topic::TypicalRun, typical_run::find(timeline)),
+        (Topic::SplitVote, split_vote::find(logs, timeline)),
+        (Topic::DeadLeader, dead_leader::find(timeline)),
+        (Topic::DeadFollower, dead_follower::find(timeline)),
     ]
 }
 
-#[cfg(test)]
-mod tests {
-    use raft_lab::verify::logs::LogReader;
+/// Returns the name and the result of each item of the checklist.
+pub fn evaluate(logs: &Logs) -> Vec<(&'static str, Observation)> {
+    let timeline = Timeline::new(&logs.lines);
 
-    use super::*;
-
-    #[test]
-    fn two_candidates_are_no_split_vote_if_a_majority_voted_for_one() {
-        let is_seen = |line_of_node_3: &str| {
-            let text = format!(
-                "12:00:00.001 node_1 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.413 s\n\
-                 12:00:00.001 node_1 t1  CANDIDATE VOTE       voted for node_1 (itself): 1 of 3\n\
-                 12:00:00.002 node_2 t1  CANDIDATE STATE      follower -> candidate: no heartbeat for 7.414 s\n\
-                 12:00:00.003 node_3 t1  FOLLOWER  {line_of_node_3}\n\
-                 12:00:08.000 node_2 t2  LEADER    STATE      candidate -> leader: 2 of 3 votes\n"
-            );
-            let mut reader = LogReader::new();
-            reader.read("run.log", text.as_bytes()).unwrap();
-
-            let [_, (_, split_vote), ..] = evaluate(&reader.finish());
-            matches!(split_vote, Observation::Seen { .. })
+    let mut items = Vec::new();
+    for (topic, finding) in find_in_timeline(logs, &timeline) {
+        let observation = match finding {
+            Ok(example) => locate(logs, &example),
+            Err(reason) => Observation::NotSeen(reason),
         };
+        items.push((topic.name(), observation));
+    }
 
-        assert!(is_seen("VOTE       pre-vote granted to node_2 for t2"));
-        assert!(!is_seen("VOTE       granted to node_1"));
-        assert!(!is_seen("HEARTBEAT  received from leader node_1"));
+    items.push(("catch-up", catch_up::find_catch_up(&logs.lines, &timeline.processes)));
+    items.push(("logs in sync", logs_in_sync::find_logs_in_sync(logs)));
+    items
+}
+
+/// Gives the options with which `client columns` shows the example.
+fn locate(logs: &Logs, example: &Example) -> Observation {
+    let (log_start, _) = time::range_of(&logs.lines);
+    let (start, end) = time::range_of(&logs.lines[example.positions.clone()]);
+    let from = time::format_with_day(start, log_start);
+    let to = time::format_with_day(end, log_start);
+
+    let options = format!("--from {from} --to {to}");
+    match example.flaw {
+        Some(flaw) if example.is_partial() => Observation::Partly(format!("{options} ({})", flaw.describe())),
+        _ => Observation::Seen(options),
     }
 }

@@ -14,9 +14,12 @@
 use std::collections::BTreeMap;
 
 use raft_lab::event::{Event, EventKind};
-use raft_lab::types::{NodeId, Role};
+use raft_lab::types::{Index, NodeId, Role};
 use raft_lab::verify::logs::LogLine;
 
+use super::evidence::commit_index;
+
+#[derive(Clone)]
 pub struct Process {
     pub node: NodeId,
     /// The position of the process's first line. It is a START line, unless the input lacks that.
@@ -27,6 +30,8 @@ pub struct Process {
     pub is_restart: bool,
     /// The position of the first line of the node's next process, if there is one.
     pub next_start_position: Option<usize>,
+    /// The position of the first line in which the process leads, or receives a heartbeat, an entry or a snapshot.
+    pub join_position: Option<usize>,
 }
 
 /// Returns the processes of all nodes, in the order of their first lines.
@@ -38,11 +43,14 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
     for (position, line) in lines.iter().enumerate() {
         let node = line.event.node;
         let latest = latest_by_node.get(&node).copied();
+        let join_position = if leads_or_follows(&line.event) { Some(position) } else { None };
 
         if let Some(latest) = latest {
             let continues_latest_process = !line.is_first_of_process;
             if continues_latest_process {
-                processes[latest].last_position = position;
+                let process = &mut processes[latest];
+                process.last_position = position;
+                process.join_position = process.join_position.or(join_position);
                 continue;
             }
             processes[latest].next_start_position = Some(position);
@@ -56,20 +64,35 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
             last_position: position,
             is_restart,
             next_start_position: None,
+            join_position,
         });
     }
     processes
 }
 
 impl Process {
-    /// Returns true if the process became the leader, or received a heartbeat, an entry or a snapshot from a leader.
-    pub fn has_joined_cluster(&self, lines: &[LogLine]) -> bool {
-        self.own_positions(lines).any(|position| leads_or_follows(&lines[position].event))
+    pub fn has_joined_cluster(&self) -> bool {
+        self.join_position.is_some()
     }
 
-    /// Returns the positions of the lines that this process has logged. Other nodes' lines lie between them.
-    pub fn own_positions(&self, lines: &[LogLine]) -> impl Iterator<Item = usize> {
-        (self.first_position..=self.last_position).filter(|&position| lines[position].event.node == self.node)
+    /// Returns the position of the first line in which the process's commit index reaches `index`.
+    pub fn find_commit(&self, lines: &[LogLine], index: Index) -> Option<usize> {
+        let reaches_index = |line: &LogLine| line.event.node == self.node && commit_index(line) >= Some(index);
+        (self.first_position..=self.last_position).find(|&position| reaches_index(&lines[position]))
+    }
+
+    /// Returns true for a process that seems to stand in for a stopped node.
+    ///
+    /// `client scenario --live` runs a script on the user's cluster. It could not start a stopped node there, so it uses
+    /// injected crashes, after which the node restarts itself:
+    ///
+    /// 1. To "stop" a node, it crashes the node, and isolates the new process from its peers. This is the stand-in.
+    /// 2. To "restart" the node, it crashes the stand-in. The next process joins the cluster.
+    pub fn imitates_stopped_node(&self, lines: &[LogLine]) -> bool {
+        // The kind of fault is not checked: a FAULT line directly before the node's next start is taken as a crash.
+        let ends_with_injected_fault = matches!(lines[self.last_position].event.kind, EventKind::Fault { .. });
+        let has_crashed = ends_with_injected_fault && self.next_start_position.is_some();
+        has_crashed && !self.has_joined_cluster()
     }
 }
 

@@ -1,60 +1,123 @@
-//! Searches the nodes' log output for a split vote (§5.2 of the Raft paper), an item of the checklist of
-//! `client verify`.
+//! Finds the example "split vote" (§5.2 of the Raft paper): a term with several candidates and no majority for any of
+//! them, followed by a successful election.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_lab::event::EventKind;
+use raft_lab::text::join_with_and;
 use raft_lab::types::{NodeId, Role, Term, majority};
 use raft_lab::verify::logs::{LogLine, Logs};
+use raft_lab::wire::fault::Fault;
 
-use super::evidence::{Observation, is_election_win, not_seen};
+use super::example::{Example, Finding, Flaw, end_after, start_before};
+use super::timeline::Timeline;
 
-/// Two nodes that became candidates in the same term, which nobody won.
-struct RivalCandidates {
-    term: Term,
-    /// The position, in `Logs::lines`, of the line in which the first node becomes a candidate.
-    first_candidacy: usize,
-    /// The same for the second node.
-    second_candidacy: usize,
+/// A term that nobody won.
+#[derive(Default)]
+struct FailedElection {
+    /// The position at which each candidate becomes one, in ascending order.
+    candidacies: Vec<usize>,
+    /// False if the candidates did not meet, for example because they were cut off.
+    has_denied_vote: bool,
 }
 
-/// Looks for a term with two candidates and no majority for any candidate, followed by a successful election.
-pub fn find_split_vote(logs: &Logs) -> Observation {
-    let lines = &logs.lines;
-    let Some(RivalCandidates { term, first_candidacy, second_candidacy }) = find_rivals(logs) else {
-        return not_seen("no line shows a split vote");
-    };
+impl FailedElection {
+    fn candidates(&self, lines: &[LogLine]) -> BTreeSet<NodeId> {
+        self.candidacies.iter().map(|&position| lines[position].event.node).collect()
+    }
 
-    let wins_later_term = |line: &LogLine| is_election_win(line) && line.event.term > term;
-    let election = (second_candidacy..lines.len()).find(|&position| wins_later_term(&lines[position]));
-    let Some(election) = election else {
-        return not_seen(&format!("no line shows a winner of term {term}, or of a later term"));
-    };
-
-    let winner = &lines[election].event;
-    let description = format!("nobody won term {term}, and then {} won term {}", winner.node, winner.term);
-    Observation::Seen { description, positions: vec![first_candidacy, second_candidacy, election] }
+    fn flaw(&self) -> Option<Flaw> {
+        if self.has_denied_vote { None } else { Some(Flaw::NoDeniedVote) }
+    }
 }
 
-/// Returns the first two nodes that became candidates in the same undecided term.
-fn find_rivals(logs: &Logs) -> Option<RivalCandidates> {
-    let decided_terms = decided_terms(logs);
-    let mut first_candidacy_by_term: BTreeMap<Term, usize> = BTreeMap::new();
+struct SplitVote {
+    failed: FailedElection,
+    /// The position at which a node wins a later term.
+    election: usize,
+}
 
-    for (position, line) in logs.lines.iter().enumerate() {
-        let event = &line.event;
-        let becomes_candidate = event.role == Role::Candidate && matches!(event.kind, EventKind::State { .. });
-        if !becomes_candidate || decided_terms.contains(&event.term) {
+pub fn find(logs: &Logs, timeline: &Timeline) -> Finding {
+    let mut matches = Vec::new();
+    let mut reason = "no line shows a split vote".to_string();
+    for (term, failed) in find_failed_elections(logs) {
+        if failed.candidates(&logs.lines).len() < 2 {
             continue;
         }
 
-        let first_candidacy = *first_candidacy_by_term.entry(event.term).or_insert(position);
-        let first_candidate = logs.lines[first_candidacy].event.node;
-        if event.node != first_candidate {
-            return Some(RivalCandidates { term: event.term, first_candidacy, second_candidacy: position });
+        let last_candidacy = failed.candidacies[failed.candidacies.len() - 1];
+        match timeline.next_election(last_candidacy) {
+            Some(election) => matches.push(SplitVote { failed, election }),
+            None => reason = format!("no line shows a winner of term {term}, or of a later term"),
         }
     }
-    None
+
+    let newest_first = matches.into_iter().rev();
+    let best = newest_first.min_by_key(|split_vote| split_vote.failed.flaw()).ok_or(reason)?;
+    Ok(best.into_example(timeline))
+}
+
+impl SplitVote {
+    fn into_example(self, timeline: &Timeline) -> Example {
+        let lines = timeline.lines;
+        let candidacies = &self.failed.candidacies;
+        let first_candidacy = candidacies[0];
+        let start = start_before(lines, first_candidacy);
+
+        let candidates = join_with_and(&Vec::from_iter(self.failed.candidates(lines)));
+        let term = lines[first_candidacy].event.term;
+        let is_forced = lines[start..first_candidacy].iter().any(is_forced_timeout);
+        let cause = if is_forced { "With forced timeouts, " } else { "" };
+        let winner = &lines[self.election].event;
+        let sentence = format!(
+            "{cause}{candidates} became candidates in term {term}, and nobody got a majority; {} then won term {}.",
+            winner.node, winner.term
+        );
+
+        let key_positions = [&candidacies[..], &[self.election]].concat();
+        let end = end_after(lines, last_adoption(lines, self.election));
+        timeline.example(start..=end, key_positions, sentence, self.failed.flaw())
+    }
+}
+
+/// Returns the position at which the last node adopts the term that is won at `election`, or else `election`. A leader
+/// that was cut off, or a node that was stopped, adopts it late.
+fn last_adoption(lines: &[LogLine], election: usize) -> usize {
+    let term = lines[election].event.term;
+    let mut last_position = election;
+    for (position, line) in lines.iter().enumerate().skip(election) {
+        if line.event.term > term {
+            break;
+        }
+        if line.event.term == term && matches!(line.event.kind, EventKind::Term { .. }) {
+            last_position = position;
+        }
+    }
+    last_position
+}
+
+fn is_forced_timeout(line: &LogLine) -> bool {
+    let EventKind::Fault { text } = &line.event.kind else { return false };
+    Fault::from_log_text(text) == Some(Fault::Timeout)
+}
+
+fn find_failed_elections(logs: &Logs) -> BTreeMap<Term, FailedElection> {
+    let decided_terms = decided_terms(logs);
+    let mut elections: BTreeMap<Term, FailedElection> = BTreeMap::new();
+
+    for (position, LogLine { event, .. }) in logs.lines.iter().enumerate() {
+        let becomes_candidate = event.role == Role::Candidate && matches!(event.kind, EventKind::State { .. });
+        if becomes_candidate && !decided_terms.contains(&event.term) {
+            elections.entry(event.term).or_default().candidacies.push(position);
+        }
+
+        if let EventKind::VoteDenied { pre_vote: false, .. } = event.kind
+            && let Some(election) = elections.get_mut(&event.term)
+        {
+            election.has_denied_vote = true;
+        }
+    }
+    elections
 }
 
 /// Returns the terms that cannot have had a split vote: those with a leader, and those in which a majority voted
