@@ -118,12 +118,13 @@ pub fn run_manual_command(command: &str, dir: &str) -> String {
 
 /// How a command of the manual may start, unless it is one of Compose. Each reaches only the current directory, or a
 /// container that belongs to the test cluster, as [`ComposeCluster::start`] has checked.
-const CONFINED_COMMANDS: [&str; 8] = [
+const CONFINED_COMMANDS: [&str; 9] = [
     "docker cp node_",
     "docker container start node_",
     "docker container stop node_",
     "docker exec lab ",
     "docker exec -i lab ",
+    "docker run --rm -l com.docker.compose.project -i raft-lab client ",
     "docker run --rm -l com.docker.compose.project --volumes-from node_",
     r#"docker run --rm -l com.docker.compose.project -u 0 -v "${PWD}:/w:ro" -w /w raft-lab client "#,
     "mkdir ",

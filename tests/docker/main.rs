@@ -109,7 +109,7 @@ fn required_scenarios_pass_with_default_timers() {
     cluster.run_client(&["--version"]);
     drop(cluster);
     attached_up.wait().unwrap();
-    assert_eq!(count_lines(&["run.log"]), 0, "the report of `client verify` must not appear in `compose up`");
+    assert_eq!(count_lines(&["Election Safety"]), 0, "the report of `client verify` must not appear in `compose up`");
 }
 
 #[test]
@@ -488,9 +488,9 @@ fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
         "exec 3<>/dev/tcp/web/8080; printf 'HEAD / HTTP/1.1\\r\\nHost: web:8080\\r\\n\\r\\n' >&3; head -1 <&3";
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
-    // The README's commands must check and save the log output of all five.
-    let [report, saved] = ["client verify", "> run.log"]
-        .map(|part| run_manual_command(readme::command(part).trim_end_matches("> run.log"), ""));
+    // The manual's commands must check and save the log output of all five.
+    let report = run_manual_command(readme::command("client verify"), "");
+    let saved = run_manual_command(readme::save_command().trim_end_matches("> run.log"), "");
     assert!(report.contains(&format!(" lines from {} (", FIVE_NODES.join(", "))), "{report}");
     assert_eq!(saved.matches(" START ").count(), 5, "{saved}");
 }
@@ -563,7 +563,7 @@ fn readme_scenarios_pass(_: &ComposeCluster) {
         "{scenario_output:?}"
     );
     readme::check_and_save(&["typical run", "split vote", "dead leader", "dead follower"]);
-    readme::cut_out_dead_leader();
+    readme::make_report();
     readme::use_saved_run();
 }
 

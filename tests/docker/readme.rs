@@ -56,9 +56,21 @@ fn page_command(page: &str, part: &str) -> String {
     manual::read(page).lines().filter(is_command).find(|line| line.contains(part)).expect(part).to_owned()
 }
 
-/// Saves the log output with the README's command. Returns the contents of the file.
-fn save_run() -> String {
-    run_readme_command("> run.log");
+/// Returns the manual's command that saves the log output.
+pub fn save_command() -> String {
+    page_command("client/docs/verify.md", "> run.log")
+}
+
+/// Changes a command of the manual as verify.md says for a cluster that is down.
+fn while_down(command: &str) -> String {
+    let replacement = "docker compose run --rm -T client";
+    assert!(manual::read("client/docs/verify.md").contains(&format!("`{replacement}`")));
+    command.replace("docker exec lab client", replacement)
+}
+
+/// Runs a command that saves the log output. Returns the contents of the file.
+fn save_run(command: &str) -> String {
+    run_manual_command(command, WORK_DIR);
     let saved = fs::read_to_string(Path::new(WORK_DIR).join("run.log")).unwrap();
     let mut seen = HashSet::new();
     let is_plain = |line: &str| line.get(12..18) == Some(" node_") && !line.contains(['\x1b', '\r']);
@@ -72,7 +84,7 @@ pub fn check_and_save(runs: &[&str]) {
     let screen_report =
         run_manual_command("docker compose logs | docker exec -i lab client verify -; test $? = 3", WORK_DIR);
     assert!(screen_report.contains(": INCOMPLETE: this output has no marks"), "{screen_report}");
-    save_run();
+    save_run(&save_command());
     // Add the Compose labels by hand, to imitate an image built with BuildKit. These tests use the classic builder,
     // which omits them. The manual's command must clear the project label, or `compose up` would show the report.
     let docker_run = format!("docker run -l com.docker.compose.project={PROJECT} -l com.docker.compose.service=node_1");
@@ -85,22 +97,18 @@ pub fn check_and_save(runs: &[&str]) {
     }
 }
 
-/// Cuts the dead leader out of the newest run with the README's command, and the times of the checklist.
-pub fn cut_out_dead_leader() {
-    let report = run_readme_command("client verify");
-    let (_, example) = report.split_once("seen      dead leader: ").expect(&report);
-    let evidence = example.lines().filter_map(|line| line.split_once(".log:"));
-    let lines = Vec::from_iter(evidence.take(2).map(|(_, numbered)| numbered.split_once("  ").unwrap().1));
+/// Makes the report with the README's command, and again with a terminal. It must have all four examples.
+pub fn make_report() {
+    let command = command("client report");
+    let pages = [command, &command.replace("exec", "exec -t")].map(|command| {
+        run_manual_command(command, WORK_DIR);
+        fs::read_to_string(Path::new(WORK_DIR).join("report.html")).unwrap()
+    });
 
-    let mut words = Vec::from_iter(command("--from").split(' '));
-    for (flag, line) in ["--from", "--to"].into_iter().zip(&lines) {
-        let position = words.iter().position(|word| *word == flag).expect(flag);
-        words[position + 1] = line.split(' ').next().unwrap();
+    for page in pages {
+        assert!(page.starts_with("<!DOCTYPE html>") && page.trim_end().ends_with("</html>"), "{page}");
+        assert_eq!(page.matches("<table ").count(), 4, "{page}");
     }
-    run_manual_command(&words.join(" "), WORK_DIR);
-
-    let page = fs::read_to_string(Path::new(WORK_DIR).join(words.last().unwrap())).unwrap();
-    assert!(page.contains(lines[1]), "the page lacks the election: {}", lines[1]);
 }
 
 /// Runs the teacher's command on the file that [`check_and_save`] has written.
@@ -183,8 +191,9 @@ pub fn walk_through_works_with_pre_vote(cluster: &ComposeCluster) {
     assert!(!commit_lines.is_empty() && commit_lines.iter().all(|line| line.contains('#')), "{screen}");
 
     run_ok(&mut compose(command("down")));
-    let output = save_run();
+    let output = save_run(&while_down(&save_command()));
     assert!(!output.contains("pre-vote off") && output.contains("PRE-CAND"), "{output}");
     assert!(output.lines().all(|line| line.contains(" #")), "{output}");
-    assert!(run_readme_command("--run 1").contains("\nrun 1: "));
+    let verify_first_run = while_down(&format!("{} --run 1", command("client verify")));
+    assert!(run_manual_command(&verify_first_run, WORK_DIR).contains("\nrun 1: "));
 }

@@ -16,7 +16,7 @@ const DELETE_DATA: (&str, &str) =
 const BEFORE_CLIENT: [&str; 4] = [
     "docker exec lab ",
     "docker exec -i lab ",
-    "docker compose run --rm -T ",
+    "docker run --rm -l com.docker.compose.project -i raft-lab ",
     "docker run --rm -l com.docker.compose.project -u 0 -v \"${PWD}:/w:ro\" -w /w raft-lab ",
 ];
 
