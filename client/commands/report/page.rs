@@ -6,7 +6,7 @@ use raft_lab::text::{escape_controls, join_with_and};
 use raft_lab::types::NodeId;
 
 use super::choice::{Choice, Chosen};
-use crate::commands::verify::checklist::Topic;
+use crate::commands::verify::checklist::{Flaw, Topic};
 use crate::page::markup::escape;
 use crate::terminal::container::in_project_container;
 use crate::terminal::runner::Runner;
@@ -69,11 +69,13 @@ fn format_example(chosen: &Chosen) -> String {
     let example = &chosen.example;
     let mut html = paragraph(&example.sentence);
 
-    if let Some(flaw) = example.flaw
-        && example.is_partial()
-    {
-        let advice = "If this run has not ended, start the node, and make the report again.";
-        html += &format!("<p><b>This example is incomplete: {}.</b> {advice}</p>\n", flaw.describe());
+    match example.flaw {
+        None | Some(Flaw::FewStrings) => {}
+        Some(flaw) if example.is_partial() => {
+            let advice = "If this run has not ended, bring the node back, and make the report again.";
+            html += &format!("<p><b>This example is incomplete: {}.</b> {advice}</p>\n", flaw.describe());
+        }
+        Some(flaw) => html += &paragraph(&format!("Note: {}.", flaw.describe())),
     }
 
     let imitating_nodes: BTreeSet<NodeId> = example.stand_ins.iter().map(|process| process.node).collect();

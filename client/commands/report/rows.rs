@@ -7,10 +7,14 @@ use raft_lab::verify::logs::LogLine;
 use raft_lab::wire::fault::Fault;
 
 use crate::commands::columns::table;
-use crate::commands::verify::checklist::Example;
+use crate::commands::verify::checklist::{Example, injected_fault};
 
-/// A longer table shows half of this number from its beginning, and half from its end.
+/// The middle of a longer table is left out.
 const MAX_ROWS: usize = 200;
+/// Such a table keeps this many rows at each end.
+const ROWS_AT_EACH_END: usize = 50;
+/// It also keeps this many rows before each main event, such as the votes before a win.
+const ROWS_BEFORE_KEY: usize = 20;
 /// An upper bound on the memory for each line of a run. A vector may have twice the room that it needs.
 pub const MEMORY_PER_LINE: usize = size_of::<table::Row>() + 2 * size_of::<Row>();
 
@@ -44,8 +48,8 @@ pub fn fold(lines: &[LogLine], example: &Example) -> Vec<Row> {
 
 /// Returns true for a FAULT line other than a crash. A command such as `split-vote` causes dozens of them.
 pub fn is_folded_fault(line: &LogLine) -> bool {
-    let EventKind::Fault { text } = &line.event.kind else { return false };
-    !matches!(Fault::from_log_text(text), Some(Fault::Crash { .. }))
+    let is_fault = matches!(line.event.kind, EventKind::Fault { .. });
+    is_fault && !matches!(injected_fault(&line.event), Some(Fault::Crash { .. }))
 }
 
 fn fold_heartbeats_and_faults(lines: &[LogLine], positions: RangeInclusive<usize>) -> Vec<Row> {
@@ -72,14 +76,16 @@ fn fold_heartbeats_and_faults(lines: &[LogLine], positions: RangeInclusive<usize
 
 /// Keeps the rows with `key_positions` and the row of the faults, because under load they are in the middle too.
 fn omit_middle(rows: Vec<Row>, key_positions: &[usize]) -> Vec<Row> {
-    let middle = MAX_ROWS / 2..rows.len() - MAX_ROWS / 2;
+    let mut kept_ranges = vec![0..ROWS_AT_EACH_END, rows.len() - ROWS_AT_EACH_END..rows.len()];
+    for key_position in key_positions {
+        let row_count = rows.partition_point(|row| row.positions().start() <= key_position);
+        kept_ranges.push(row_count.saturating_sub(ROWS_BEFORE_KEY + 1)..row_count);
+    }
 
     let mut kept_rows = Vec::new();
     for (index, row) in rows.into_iter().enumerate() {
         let positions = row.positions();
-        let is_needed = || matches!(row, Row::Faults(_)) || key_positions.iter().any(|key| positions.contains(key));
-
-        if !middle.contains(&index) || is_needed() {
+        if matches!(row, Row::Faults(_)) || kept_ranges.iter().any(|range| range.contains(&index)) {
             kept_rows.push(row);
         } else if let Some(Row::Omitted(omitted)) = kept_rows.last_mut() {
             *omitted = *omitted.start()..=*positions.end();

@@ -10,7 +10,7 @@ use raft_lab::wire::fault::{Fault, HoldAction};
 use super::rows::{self, Row};
 use crate::commands::columns::table::{self, Table};
 use crate::commands::columns::time;
-use crate::commands::verify::checklist::Example;
+use crate::commands::verify::checklist::{Example, injected_fault};
 use crate::page::markup::line_to_html;
 use crate::terminal::output::pluralize;
 
@@ -190,9 +190,7 @@ fn format_line(row: &table::Row) -> String {
 
 /// Returns `None` for a line that ends a fault.
 fn describe_fault(event: &Event) -> Option<&'static str> {
-    let EventKind::Fault { text } = &event.kind else { return None };
-
-    match Fault::from_log_text(text)? {
+    match injected_fault(event)? {
         Fault::Timer { enabled: false } => Some("paused timers"),
         Fault::Timeout => Some("forced election timeouts"),
         Fault::Held { action: HoldAction::Hold, .. } => Some("held-back messages"),

@@ -82,9 +82,10 @@ fn middle_of_a_long_table_is_left_out_except_for_the_main_events() {
     let text: String = events.iter().enumerate().map(|(index, event)| format!("{} {event}\n", time(index))).collect();
 
     let rows = rows(&text, Topic::DeadLeader);
-    assert_eq!(rows.len(), 204);
-    assert!(rows[100].contains("<td>00:01:40.000</td>") && rows[100].contains("Left out: 200 lines, up to 00:04:59"));
-    assert!(rows[102].contains("candidate -> leader") && rows[103].contains("Left out: 200 lines"), "{rows:#?}");
+    let omissions = rows_with(&rows, "Left out: ");
+    assert_eq!([rows.len(), omissions.len()], [124, 2], "{rows:#?}");
+    assert!(rows[50].contains("<td>00:00:50.000</td>") && rows[50].contains("Left out: 230 lines, up to 00:04:39"));
+    assert!(rows[72].contains("candidate -> leader") && rows[73].contains("Left out: 250 lines"), "{rows:#?}");
 }
 
 /// A student can ask for the report at any moment, and can save any part of the output.

@@ -75,7 +75,7 @@ fn report_on_a_running_cluster_has_the_experiments() {
     cluster.append("without it");
     let section = wait_for_section(3, &|section| section.contains("\"without it\"</bdi> from client"));
     assert!(section.contains(&format!("The follower node_{follower} stopped")), "{section}");
-    assert!(section.contains("This example is incomplete: the stopped node has not returned"), "{section}");
+    assert!(section.contains("This example is incomplete: the node has not returned"), "{section}");
 
     cluster.start_node(follower);
     let section = wait_for_section(3, &|section| section.contains(", and caught up."));
@@ -88,7 +88,7 @@ fn page_has_the_four_examples_with_their_sentences() {
         (
             BY_HAND,
             [
-                "node_1 won the election of term 1, appended",
+                "node_1 won the election of term 1, and then replicated and committed the log through entry 6.",
                 "With forced timeouts, node_2 and node_3 became candidates in term 2,",
                 "The leader node_3 stopped in term 3, and node_1 won term 4; node_3 restarted as a follower of node_1",
                 "The follower node_2 stopped in term 4, and node_1 remained the leader and appended",
@@ -97,7 +97,7 @@ fn page_has_the_four_examples_with_their_sentences() {
         (
             LIVE,
             [
-                "node_3 won the election of term 1, appended",
+                "node_3 won the election of term 1, and then replicated and committed the log through entry 6.",
                 "With forced timeouts, node_2 and node_3 became candidates in term 4,",
                 "The leader node_1 stopped in term 6, and node_2 won term 7; node_1 restarted as a follower of node_2",
                 "The follower node_2 stopped in term 8, and node_1 remained the leader and appended",
@@ -133,12 +133,19 @@ fn example_is_the_most_complete_and_then_the_newest_of_all_runs() {
     assert_eq!(summary(&dir, &[]), expected);
 
     let expected = [
-        "partly dead leader: run 2, PASS; the stopped node has not returned as a follower",
+        "partly dead leader: run 2, PASS; the node has not returned as a follower",
         "found dead follower: run 2, PASS; nothing was appended while the node was down",
     ];
     assert_eq!(summary(&dir, &["--run", "2"])[2..], expected);
     assert_eq!(summary(&dir, &["runs/2"])[2..], expected);
+    assert!(sections(utf8(&run_client(&dir, &["report", "runs/2"]).stdout))[3].contains("Note: nothing was appended"));
     assert!(summary(&dir, &["--run", "3"]).iter().all(|line| line.starts_with("missing ")));
+}
+
+#[test]
+fn one_string_on_the_second_evening_does_not_replace_the_demo() {
+    let dir = with_runs(&[BY_HAND, by_hand_until("\"ADD 1\"")]);
+    assert_eq!(summary(&dir, &[])[0], "found typical run: run 1, PASS");
 }
 
 #[test]

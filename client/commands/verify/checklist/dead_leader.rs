@@ -5,19 +5,17 @@ use std::collections::BTreeSet;
 use raft_lab::types::{NodeId, Role, Term};
 use raft_lab::verify::logs::LogLine;
 
-use super::absences::{Return, find_absences};
+use super::absences::{Absence, Sequel, reports_stop};
 use super::evidence::is_election_win;
 use super::example::{Example, Finding, Flaw, end_after, start_before};
 use super::timeline::Timeline;
 
 struct DeadLeader<'a> {
-    /// The position of the old leader's last line.
-    stop: usize,
+    absence: &'a Absence,
     /// The position at which the new leader wins.
     election: usize,
     /// The position of the first entry of a client that the old leader misses.
     append: Option<usize>,
-    comeback: Option<Return<'a>>,
 }
 
 pub fn find(timeline: &Timeline) -> Finding {
@@ -28,8 +26,8 @@ pub fn find(timeline: &Timeline) -> Finding {
 
     let mut matches = Vec::new();
     let mut reason = "no leader was stopped".to_string();
-    for absence in find_absences(timeline) {
-        let stop = absence.stopped.last_position;
+    for absence in &timeline.absences {
+        let stop = absence.stop;
         let old_leader = &lines[stop].event;
         // A leader that was cut off may have been replaced before it stopped.
         if old_leader.role != Role::Leader || last_won_term(lines, &elections, stop) > old_leader.term {
@@ -44,8 +42,8 @@ pub fn find(timeline: &Timeline) -> Finding {
         };
 
         if let Some(election) = election.filter(winner_kept_running) {
-            matches.push(DeadLeader::new(timeline, stop, election, absence.return_as_follower(lines)));
-        } else if election.is_some() || absence.stopped.next_start_position.is_some() {
+            matches.push(DeadLeader::new(timeline, absence, election));
+        } else if election.is_some() || !matches!(absence.sequel, Sequel::Silent | Sequel::StillDown) {
             reason = format!("the leader {} was stopped, but no node that kept running replaced it", old_leader.node);
         }
     }
@@ -62,26 +60,27 @@ fn last_won_term(lines: &[LogLine], elections: &[usize], position: usize) -> Ter
 }
 
 impl<'a> DeadLeader<'a> {
-    fn new(timeline: &Timeline, stop: usize, election: usize, comeback: Option<Return<'a>>) -> DeadLeader<'a> {
+    fn new(timeline: &Timeline, absence: &'a Absence, election: usize) -> DeadLeader<'a> {
         let lines = timeline.lines;
         let term = lines[election].event.term;
-        let is_missed = |append: &usize| {
-            lines[*append].event.term == term && comeback.is_none_or(|comeback| *append < comeback.restart_position())
-        };
+        let restart = absence.comeback().map_or(lines.len(), |comeback| comeback.restart);
+        let is_missed = |append: &usize| lines[*append].event.term == term && *append < restart;
 
         let append = timeline.client_appends_after(election).first().copied().filter(is_missed);
-        DeadLeader { stop, election, append, comeback }
+        DeadLeader { absence, election, append }
     }
 
     fn flaw(&self, lines: &[LogLine]) -> Option<Flaw> {
-        let Some(comeback) = self.comeback else { return Some(Flaw::NoReturn) };
+        let Some(comeback) = self.absence.comeback() else { return Some(Flaw::NoReturn) };
 
-        if comeback.restart_position() < self.election {
+        if comeback.restart < self.election {
             Some(Flaw::EarlyReturn)
         } else if comeback.term != lines[self.election].event.term {
             Some(Flaw::Interrupted)
         } else if self.append.is_none() {
             Some(Flaw::NoAppend)
+        } else if self.absence.overlaps {
+            Some(Flaw::OtherNodeDown)
         } else {
             None
         }
@@ -89,25 +88,23 @@ impl<'a> DeadLeader<'a> {
 
     fn into_example(self, timeline: &Timeline) -> Example {
         let lines = timeline.lines;
-        let old = &lines[self.stop].event;
+        let stop = self.absence.stop;
+        let old = &lines[stop].event;
         let new = &lines[self.election].event;
-        let flaw = self.flaw(lines);
 
-        let stop = format!("The leader {} stopped in term {}", old.node, old.term);
-        let election = format!("{} won term {}", new.node, new.term);
-        let mut sentence = format!("{stop}, and {election}.");
+        // A leader that is paused, for example, closes no connection.
+        let verb = if reports_stop(&lines[stop..self.election], old.node) { "stopped" } else { "fell silent" };
+        let mut sentence = format!("The leader {} {verb} in term {}", old.node, old.term);
+        sentence += &format!(", and {} won term {}", new.node, new.term);
+
         let mut outcome = self.append.unwrap_or(self.election);
-        let mut key_positions = vec![self.stop, self.election];
-
-        if let Some(comeback) = self.comeback {
-            let ending = comeback.ending(lines);
-            let restart = if flaw == Some(Flaw::EarlyReturn) { " and was back before the election" } else { "" };
-            sentence = format!("{stop}{restart}, and {election}; {}.", ending.clause);
+        if let Some(ending) = self.absence.ending(lines) {
+            sentence += &format!("; {}", ending.clause);
             outcome = outcome.max(ending.position);
-            key_positions.extend([comeback.restart_position(), comeback.position]);
         }
 
-        let positions = start_before(lines, self.stop)..=end_after(lines, outcome);
-        timeline.example(positions, key_positions, sentence, flaw)
+        let positions = start_before(lines, stop)..=end_after(lines, outcome);
+        let key_positions = [self.absence.key_positions(), vec![self.election]].concat();
+        timeline.example(positions, key_positions, sentence + ".", self.flaw(lines))
     }
 }

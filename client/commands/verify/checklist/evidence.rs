@@ -1,9 +1,10 @@
 //! What the searches for the checklist's items share: their result type, and the facts that they read from a log line.
 //! An item is a situation that a run may show, such as a split vote.
 
-use raft_lab::event::{EventKind, Source};
+use raft_lab::event::{Event, EventKind, Source};
 use raft_lab::types::{EntryId, Index, Role};
 use raft_lab::verify::logs::LogLine;
+use raft_lab::wire::fault::Fault;
 
 /// The result for one item of the checklist.
 pub enum Observation {
@@ -31,6 +32,12 @@ pub fn is_heartbeat_sent(line: &LogLine) -> bool {
 
 pub fn is_client_append(line: &LogLine) -> bool {
     matches!(line.event.kind, EventKind::Append { source: Source::Client, .. })
+}
+
+/// Returns `None` for a FAULT line that reports the end of a pause or a crash, and for any other kind of line.
+pub fn injected_fault(event: &Event) -> Option<Fault> {
+    let EventKind::Fault { text } = &event.kind else { return None };
+    Fault::from_log_text(text)
 }
 
 /// Returns the node's commit index, if the line shows it.

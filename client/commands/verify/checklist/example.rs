@@ -57,6 +57,8 @@ impl Example {
 /// to the most complete example.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Flaw {
+    FewStrings,
+    OtherNodeDown,
     NoAppend,
     Interrupted,
     EarlyReturn,
@@ -67,11 +69,13 @@ pub enum Flaw {
 impl Flaw {
     pub fn describe(self) -> &'static str {
         match self {
+            Flaw::FewStrings => "it has fewer strings than the demo",
+            Flaw::OtherNodeDown => "another node is down too",
             Flaw::NoAppend => "nothing was appended while the node was down",
             Flaw::Interrupted => "a fault or another election interrupts it",
             Flaw::EarlyReturn => "the old leader restarted before the election",
-            Flaw::NoDeniedVote => "no node denies a vote",
-            Flaw::NoReturn => "the stopped node has not returned as a follower",
+            Flaw::NoDeniedVote => "no node denies a vote, so the candidates may have been cut off",
+            Flaw::NoReturn => "the node has not returned as a follower",
         }
     }
 }

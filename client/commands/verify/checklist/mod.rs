@@ -21,7 +21,7 @@ use raft_lab::verify::logs::Logs;
 
 use crate::commands::columns::time;
 pub use catch_up::describe_nodes_that_never_joined;
-pub use evidence::{Observation, is_election_win};
+pub use evidence::{Observation, injected_fault, is_election_win};
 pub use example::{Example, Finding, Flaw, Topic};
 use timeline::Timeline;
 

@@ -16,8 +16,9 @@ use std::collections::BTreeMap;
 use raft_lab::event::{Event, EventKind};
 use raft_lab::types::{Index, NodeId, Role};
 use raft_lab::verify::logs::LogLine;
+use raft_lab::wire::fault::Fault;
 
-use super::evidence::commit_index;
+use super::evidence::{commit_index, injected_fault};
 
 #[derive(Clone)]
 pub struct Process {
@@ -28,6 +29,8 @@ pub struct Process {
     pub last_position: usize,
     /// True if the log output contains an earlier process of the same node.
     pub is_restart: bool,
+    /// True if that earlier process has ended with an injected crash.
+    follows_crash: bool,
     /// The position of the first line of the node's next process, if there is one.
     pub next_start_position: Option<usize>,
     /// The position of the first line in which the process leads, or receives a heartbeat, an entry or a snapshot.
@@ -57,12 +60,14 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
         }
 
         let is_restart = latest.is_some();
+        let follows_crash = latest.is_some_and(|latest| is_crash(&lines[processes[latest].last_position].event));
         latest_by_node.insert(node, processes.len());
         processes.push(Process {
             node,
             first_position: position,
             last_position: position,
             is_restart,
+            follows_crash,
             next_start_position: None,
             join_position,
         });
@@ -89,11 +94,13 @@ impl Process {
     /// 1. To "stop" a node, it crashes the node, and isolates the new process from its peers. This is the stand-in.
     /// 2. To "restart" the node, it crashes the stand-in. The next process joins the cluster.
     pub fn imitates_stopped_node(&self, lines: &[LogLine]) -> bool {
-        // The kind of fault is not checked: a FAULT line directly before the node's next start is taken as a crash.
-        let ends_with_injected_fault = matches!(lines[self.last_position].event.kind, EventKind::Fault { .. });
-        let has_crashed = ends_with_injected_fault && self.next_start_position.is_some();
-        has_crashed && !self.has_joined_cluster()
+        let crashes = is_crash(&lines[self.last_position].event) && self.next_start_position.is_some();
+        self.follows_crash && crashes && !self.has_joined_cluster()
     }
+}
+
+fn is_crash(event: &Event) -> bool {
+    matches!(injected_fault(event), Some(Fault::Crash { .. }))
 }
 
 fn leads_or_follows(event: &Event) -> bool {

@@ -9,6 +9,7 @@ use raft_lab::types::{NodeId, Role, Term, majority};
 use raft_lab::verify::logs::{LogLine, Logs};
 use raft_lab::wire::fault::Fault;
 
+use super::evidence::injected_fault;
 use super::example::{Example, Finding, Flaw, end_after, start_before};
 use super::timeline::Timeline;
 
@@ -62,11 +63,12 @@ impl SplitVote {
         let lines = timeline.lines;
         let candidacies = &self.failed.candidacies;
         let first_candidacy = candidacies[0];
-        let start = start_before(lines, first_candidacy);
+        let start = start_before(lines, timer_start(lines, first_candidacy));
 
         let candidates = join_with_and(&Vec::from_iter(self.failed.candidates(lines)));
         let term = lines[first_candidacy].event.term;
-        let is_forced = lines[start..first_candidacy].iter().any(is_forced_timeout);
+        let is_forced =
+            lines[start..first_candidacy].iter().any(|line| injected_fault(&line.event) == Some(Fault::Timeout));
         let cause = if is_forced { "With forced timeouts, " } else { "" };
         let winner = &lines[self.election].event;
         let sentence = format!(
@@ -96,9 +98,13 @@ fn last_adoption(lines: &[LogLine], election: usize) -> usize {
     last_position
 }
 
-fn is_forced_timeout(line: &LogLine) -> bool {
-    let EventKind::Fault { text } = &line.event.kind else { return false };
-    Fault::from_log_text(text) == Some(Fault::Timeout)
+/// Returns the position at which the election timer starts that leads to `candidacy`. A leader that is cut off sends
+/// heartbeats after that.
+fn timer_start(lines: &[LogLine], candidacy: usize) -> usize {
+    let candidate = lines[candidacy].event.node;
+    let starts_timer =
+        |line: &LogLine| line.event.node == candidate && (line.event.kind.is_heartbeat() || line.is_first_of_process);
+    lines[..candidacy].iter().rposition(starts_timer).unwrap_or(candidacy)
 }
 
 fn find_failed_elections(logs: &Logs) -> BTreeMap<Term, FailedElection> {

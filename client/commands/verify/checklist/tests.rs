@@ -23,6 +23,7 @@ struct Shown {
     sentence: String,
     flaw: Option<Flaw>,
     text: String,
+    stand_in_count: usize,
 }
 
 impl Script {
@@ -51,7 +52,17 @@ impl Script {
     fn start_with(&mut self, node: u64, disk: &str) -> &mut Script {
         self.running.insert(node);
         let text = format!("START      node_{node} of 3, election timeout 6-10 s, heartbeat every 2 s, {disk}");
-        self.line(node, "FOLLOWER", &text)
+        self.line(node, "FOLLOWER", &text);
+
+        if node == self.leader || !self.running.contains(&self.leader) {
+            return self;
+        }
+        // The other nodes answer a start.
+        self.line(self.leader, "LEADER", &format!("PEER       node_{node} connected: a:1"));
+        self.running.remove(&node);
+        self.on_followers(&format!("PEER       node_{node} connected: a:1"));
+        self.running.insert(node);
+        self
     }
 
     fn start(&mut self, node: u64) -> &mut Script {
@@ -109,9 +120,9 @@ impl Script {
         assert_eq!(logs.lines.len(), self.lines.len(), "some lines are invalid: {:?}", logs.holes);
 
         let (_, finding) = find_examples(&logs).into_iter().find(|(found, _)| *found == topic).unwrap();
-        let Example { positions, sentence, flaw, .. } = finding?;
+        let Example { positions, sentence, flaw, stand_ins, .. } = finding?;
         let text = logs.lines[positions].iter().map(|line| format!("{}\n", line.event)).collect();
-        Ok(Shown { sentence, flaw, text })
+        Ok(Shown { sentence, flaw, text, stand_in_count: stand_ins.len() })
     }
 
     #[track_caller]
@@ -140,6 +151,20 @@ fn typical_run_has_the_first_election_and_the_first_five_strings() {
 }
 
 #[test]
+fn typical_run_has_the_commit_of_a_batch_that_its_last_string_is_in() {
+    let mut script = Script::new();
+    script.append("einzeln");
+    for index in 2..=8 {
+        script.line(1, "LEADER", &format!("APPEND     {index}@1 \"ä\" from client"));
+    }
+    for index in 2..=8 {
+        script.line(1, "LEADER", &format!("COMMIT     {index}@1 \"ä\""));
+    }
+
+    assert!(script.shown(Topic::TypicalRun).text.contains("COMMIT     5@1"));
+}
+
+#[test]
 fn typical_run_waits_for_a_slow_follower() {
     let mut script = Script::new();
     script.running.remove(&3);
@@ -151,7 +176,7 @@ fn typical_run_waits_for_a_slow_follower() {
 #[test]
 fn typical_run_ends_before_an_interruption_if_it_can() {
     let shown = Script::new().append("früh").stop(3).append("spät").shown(Topic::TypicalRun);
-    assert!(shown.flaw.is_none() && shown.text.ends_with("\"früh\"\n"), "{}", shown.text);
+    assert!(shown.flaw == Some(Flaw::FewStrings) && shown.text.ends_with("\"früh\"\n"), "{}", shown.text);
 
     let shown = Script::new().stop(1).elect(2).append("spät").append("später").shown(Topic::TypicalRun);
     assert!(shown.flaw == Some(Flaw::Interrupted) && shown.text.ends_with("\"später\"\n"), "{}", shown.text);
@@ -174,6 +199,16 @@ fn split_vote_is_the_newest_in_which_the_candidates_meet() {
 
     let sentence = "node_2 and node_3 became candidates in term 4, and nobody got a majority; node_3 then won term 5.";
     assert_eq!(script.shown(Topic::SplitVote).sentence, sentence);
+}
+
+#[test]
+fn split_vote_begins_before_the_partition_that_causes_it() {
+    let mut script = Script::new();
+    script.line(1, "LEADER", "FAULT      cut 2 3: messages to and from node_2, node_3 are dropped");
+    script.line(1, "LEADER", "HEARTBEAT  sent to node_2").tie().elect(2);
+
+    let shown = script.shown(Topic::SplitVote);
+    assert!(shown.text.contains("cut 2 3") && shown.flaw == Some(Flaw::NoDeniedVote), "{}", shown.text);
 }
 
 #[test]
@@ -222,7 +257,51 @@ fn dead_leader_is_the_most_complete_and_then_the_newest() {
     assert_eq!(stopped_leader(&script), ("node_3 stopped in term 3".into(), None));
 
     let early = Script::new().stop(1).start(1).elect(2).shown(Topic::DeadLeader);
-    assert!(early.flaw == Some(Flaw::EarlyReturn) && early.sentence.contains("was back before the election"));
+    assert_eq!(early.flaw, Some(Flaw::EarlyReturn));
+}
+
+#[test]
+fn leader_is_said_to_stop_only_if_a_line_shows_it() {
+    let mut paused = Script::new();
+    paused.running.remove(&1);
+
+    let sentence = paused.elect(2).stop(1).shown(Topic::DeadLeader).sentence;
+    assert_eq!(sentence, "The leader node_1 fell silent in term 1, and node_2 won term 2.");
+}
+
+#[test]
+fn leader_with_an_empty_disk_has_not_returned() {
+    let mut script = Script::new();
+    script.stop(1).elect(2).append("ä").start_with(1, "new disk 00000000000000b1").heartbeat();
+
+    assert_eq!(script.shown(Topic::DeadLeader).flaw, Some(Flaw::NoReturn));
+}
+
+#[test]
+fn example_lasts_until_all_nodes_are_back_and_one_stopped_node_is_better_than_two() {
+    let mut script = Script::new();
+    script.stop(1).elect(2).append("ä").stop(3).start(1).heartbeat().heartbeat().heartbeat().start(3).heartbeat();
+    let shown = script.shown(Topic::DeadLeader);
+    assert!(shown.text.contains("START      node_3") && shown.text.ends_with(&script.lines[script.lines.len() - 1]));
+    assert_eq!(shown.flaw, Some(Flaw::OtherNodeDown));
+
+    let mut script = Script::new();
+    script.stop(3).append("allein").start(3).heartbeat().heartbeat();
+    script.stop(2).stop(3).append("beide").start(2).heartbeat();
+    let shown = script.shown(Topic::DeadFollower);
+    assert!(shown.flaw.is_none() && shown.text.contains("allein"), "{}", shown.text);
+}
+
+#[test]
+fn only_a_process_between_two_crashes_imitates_a_stop() {
+    let crash = "FAULT      crash: the process dies, as by kill -9";
+    let heal = "FAULT      heal: there is nothing to heal";
+
+    for (first, second, stand_in_count) in [(crash, crash, 1), (crash, heal, 0), (heal, crash, 0)] {
+        let mut script = Script::new();
+        script.line(3, "FOLLOWER", first).stop(3).start(3).line(3, "FOLLOWER", second).stop(3).start(3).heartbeat();
+        assert_eq!(script.shown(Topic::DeadFollower).stand_in_count, stand_in_count, "{first}, {second}");
+    }
 }
 
 #[test]

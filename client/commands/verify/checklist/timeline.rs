@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 
 use raft_lab::verify::logs::LogLine;
 
+use super::absences::{Absence, find_absences};
 use super::evidence::{is_client_append, is_election_win};
 use super::example::{Example, Flaw};
 use super::processes::{Process, find_processes};
@@ -14,6 +15,7 @@ use super::processes::{Process, find_processes};
 pub struct Timeline<'a> {
     pub lines: &'a [LogLine],
     pub processes: Vec<Process>,
+    pub absences: Vec<Absence>,
     /// The positions of the lines in which a leader appends a client's entry.
     client_appends: Vec<usize>,
     next_elections: Vec<Option<usize>>,
@@ -22,7 +24,9 @@ pub struct Timeline<'a> {
 impl<'a> Timeline<'a> {
     pub fn new(lines: &'a [LogLine]) -> Timeline<'a> {
         let client_appends = (0..lines.len()).filter(|&position| is_client_append(&lines[position])).collect();
-        Timeline { lines, processes: find_processes(lines), client_appends, next_elections: next_elections(lines) }
+        let processes = find_processes(lines);
+        let absences = find_absences(lines, &processes);
+        Timeline { lines, processes, absences, client_appends, next_elections: next_elections(lines) }
     }
 
     /// Returns the positions after `position` at which a leader appends a client's entry.

@@ -6,7 +6,7 @@ use raft_lab::event::{EventKind, PeerState, Source};
 use raft_lab::types::{Role, Term};
 use raft_lab::verify::logs::LogLine;
 
-use super::evidence::{commit_index, committed_entries, is_client_append, is_election_win};
+use super::evidence::{commit_index, committed_entries, is_election_win};
 use super::example::{Finding, Flaw, end_after};
 use super::timeline::Timeline;
 
@@ -24,37 +24,45 @@ pub fn find(timeline: &Timeline) -> Finding {
 
     let winner = &lines[election].event;
     let is_interruption = |position: &usize| interrupts(&lines[*position], winner.term);
-    let flaw = if (0..commit).any(|position| is_interruption(&position)) { Some(Flaw::Interrupted) } else { None };
+    let next_interruption = (commit + 1..lines.len()).find(is_interruption).unwrap_or(lines.len());
+    let all_appends = timeline.client_appends_after(election).iter().copied();
+    let appends: Vec<usize> = all_appends.take(MAX_STRINGS).filter(|&append| append < next_interruption).collect();
 
-    let interruption = (commit..lines.len()).find(is_interruption).unwrap_or(lines.len());
-    let mut last_string = commit;
-    for &append in timeline.client_appends_after(election).iter().take(MAX_STRINGS) {
-        if append < interruption {
-            last_string = last_string.max(append);
-        }
-    }
-    let end = find_end(lines, last_string, winner.term);
+    let flaw = if (0..commit).any(|position| is_interruption(&position)) {
+        Some(Flaw::Interrupted)
+    } else if appends.len() < MAX_STRINGS {
+        Some(Flaw::FewStrings)
+    } else {
+        None
+    };
+
+    let last_commit = appends.last().and_then(|&append| find_last_commit(&lines[..next_interruption], append));
+    let outcome = commit.max(last_commit.unwrap_or(commit));
+    let next_append = timeline.client_appends_after(outcome).first().copied().unwrap_or(lines.len());
+    let end = end_after(&lines[..next_append.min(next_interruption)], outcome);
 
     let victory = format!("{} won the election of term {}", winner.node, winner.term);
     let commit_term = lines[commit].event.term;
     let sentence = if commit_term == winner.term {
         let last_index = lines[..=end].iter().filter_map(commit_index).max().unwrap_or(0);
-        format!("{victory}, appended the first entries from clients, and committed the log through entry {last_index}.")
+        format!("{victory}, and then replicated and committed the log through entry {last_index}.")
     } else {
         format!("{victory}, and the first entry from a client was committed in term {commit_term}.")
     };
     Ok(timeline.example(0..=end, vec![election, commit], sentence, flaw))
 }
 
-/// Returns the position of the example's last line. It waits for slow nodes to commit the string at `last_string`.
-fn find_end(lines: &[LogLine], last_string: usize, term: Term) -> usize {
-    let is_something_else =
-        |position: &usize| is_client_append(&lines[*position]) || interrupts(&lines[*position], term);
-    let limit = (last_string + 1..lines.len()).find(is_something_else).unwrap_or(lines.len());
+/// Returns the position at which the last node commits the entry that the line at `append` appends.
+fn find_last_commit(lines: &[LogLine], append: usize) -> Option<usize> {
+    let EventKind::Append { span, .. } = &lines[append].event.kind else { return None };
 
-    let is_commit = |position: &usize| matches!(lines[*position].event.kind, EventKind::Commit { .. });
-    let last_commit = (last_string..limit).rfind(is_commit).unwrap_or(last_string);
-    end_after(&lines[..limit], last_commit)
+    let mut commit_by_node = BTreeMap::new();
+    for (position, line) in lines.iter().enumerate().skip(append) {
+        if commit_index(line) >= Some(span.last.index) {
+            commit_by_node.entry(line.event.node).or_insert(position);
+        }
+    }
+    commit_by_node.into_values().max()
 }
 
 /// Returns true if the line has no place in a typical run whose only election is that of `term`.
