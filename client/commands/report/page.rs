@@ -26,11 +26,10 @@ h2 { margin: 18pt 0 4pt; }
 p { margin: 4pt 0; }
 h2, section p { break-after: avoid; }
 html { print-color-adjust: exact; }
-table { border-collapse: collapse; table-layout: fixed; font-size: 7.5pt; line-height: 1.2; }
+table { border-collapse: collapse; table-layout: fixed; }
 p, tr { break-inside: avoid; }
-th, td { border: 1px solid #bbb; text-align: left; vertical-align: top; }
+th, td { font-size: 7.5pt; line-height: 1.2; border: 1px solid #bbb; text-align: left; vertical-align: top; }
 td { white-space: pre-wrap; overflow-wrap: anywhere; }
-.time { width: 20mm; }
 .leader { background: #dff2df; }
 .candidate { background: #fff1c2; }
 .stopped { background: #d4d4d4; }

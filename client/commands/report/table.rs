@@ -14,6 +14,8 @@ use crate::commands::verify::checklist::{Example, injected_fault};
 use crate::page::markup::line_to_html;
 use crate::terminal::output::pluralize;
 
+const TIME_WIDTH_PERCENT: usize = 13;
+
 /// What the background of a node's column shows. `client columns` ends a node's lifeline at its last line. But in a
 /// report on a running cluster, that is no stop.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,8 +66,9 @@ pub fn format_table(table: &Table, example: &Example) -> String {
 
     // A word processor may ignore the page's style, but keeps these attributes.
     let attributes = r#"border="1" cellspacing="0" cellpadding="2" width="100%" translate="no""#;
-    let headings: String = table.nodes.iter().map(|node| format!("<th>{node}</th>")).collect();
-    let head = format!(r#"<thead><tr><th class="time">time (UTC)</th>{headings}</tr></thead>"#);
+    let node_width = (100 - TIME_WIDTH_PERCENT) / table.nodes.len();
+    let headings: String = table.nodes.iter().map(|node| format!(r#"<th width="{node_width}%">{node}</th>"#)).collect();
+    let head = format!(r#"<thead><tr><th width="{TIME_WIDTH_PERCENT}%">time (UTC)</th>{headings}</tr></thead>"#);
     format!("<table {attributes}>\n{head}\n<tbody>\n{}</tbody>\n</table>\n", writer.html)
 }
 
