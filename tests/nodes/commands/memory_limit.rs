@@ -126,7 +126,7 @@ fn lines_that_fit_are_refused_if_their_check_does_not() {
     assert_eq!((fitting.exit_code, fitting.stderr.as_str()), (Some(3), ""));
 
     let html = ["columns", "--html", "-", "--to", "12:00:00.500"];
-    for arguments in [&["verify"][..], &["web", "--stop-with-stdin", "--replay"], &html] {
+    for arguments in [&["verify"][..], &["report"], &["web", "--stop-with-stdin", "--replay"], &html] {
         run_in_1_gib(arguments, appended_string, 1_999_000).assert_refused();
     }
 }
@@ -140,8 +140,12 @@ fn page_with_too_much_text_is_refused() {
 #[test]
 #[ignore = "long"]
 fn two_million_short_lines_are_accepted() {
-    let cases: [(&[&str], LineText, i32); 3] =
-        [(&["verify"], heartbeat, 3), (&["verify"], new_term, 3), (&["columns", "--raw"], heartbeat, 0)];
+    let cases: [(&[&str], LineText, i32); 4] = [
+        (&["verify"], heartbeat, 3),
+        (&["report"], heartbeat, 0),
+        (&["verify"], new_term, 3),
+        (&["columns", "--raw"], heartbeat, 0),
+    ];
     for (arguments, line_text, exit_code) in cases {
         let outcome = run_in_1_gib(arguments, line_text, 1_999_999);
         assert_eq!(outcome.exit_code, Some(exit_code), "{arguments:?}: {}", outcome.stderr);
