@@ -59,13 +59,16 @@ fn exam_dockerfile_keeps_workdir_entrypoint_and_user() {
 }
 
 #[test]
-fn missing_file_error_in_container_suggests_mounting() {
+fn missing_file_error_in_container_says_how_to_pass_the_file() {
     // Set `RAFT_LAB_IMAGE` to imitate the project's Docker image, where the user's files are missing unless mounted.
-    let output = client_command(&[], &["play", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
-    assert_failure(&output, 2, &["docker run --rm -l com.docker.compose.project -v "]);
-
-    let output = client_command(&[], &["scenario", "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
-    assert_failure(&output, 2, &["docker exec -i lab client scenario - < FILE"]);
+    for (command, advice) in [
+        ("verify", "docker run --rm -l com.docker.compose.project -v "),
+        ("play", "docker exec -i lab client play - < FILE"),
+        ("scenario", "docker exec -i lab client scenario - < FILE"),
+    ] {
+        let output = client_command(&[], &[command, "none.txt"]).env("RAFT_LAB_IMAGE", "1").output().unwrap();
+        assert_failure(&output, 2, &[advice]);
+    }
 }
 
 #[test]
