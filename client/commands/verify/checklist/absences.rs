@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use raft_lab::event::{Event, EventKind, Source};
-use raft_lab::types::{DiskId, NodeId, Term};
+use raft_lab::event::EventKind;
+use raft_lab::types::{DiskId, NodeId, Role, Term};
 use raft_lab::verify::logs::LogLine;
 
 use super::evidence::commit_index;
@@ -18,7 +18,7 @@ pub struct Absence {
     /// The position of the node's last line before the absence.
     pub stop: usize,
     /// The process that ends the absence.
-    returned: Option<Process>,
+    returned: Option<Joined>,
     pub sequel: Sequel,
     /// True if another node is down for a part of the time.
     pub overlaps: bool,
@@ -26,11 +26,17 @@ pub struct Absence {
     last_join: Option<usize>,
 }
 
+struct Joined {
+    process: Process,
+    /// The position of its [first contact](Process::find_contact).
+    join: usize,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Sequel {
     Follows(Return),
-    /// The node joins the cluster as its leader.
-    Leads,
+    /// The node returns as the leader, or the lines of its leader are missing.
+    Other,
     /// The node has lost its data, so the others ignore it.
     Rejected,
     StillDown,
@@ -52,13 +58,17 @@ pub struct Return {
 /// Returns the absences in the order of their beginnings.
 pub fn find_absences(lines: &[LogLine], processes: &[Process]) -> Vec<Absence> {
     let rejected_disks = find_rejected_disks(lines, processes);
+    let leaders = find_leaders(lines);
 
     let mut absences = Vec::new();
     let mut next_by_node = BTreeMap::new();
-    for process in processes.iter().rev().filter(|process| process.has_joined_cluster()) {
-        let returned = next_by_node.insert(process.node, process).cloned();
+    for process in processes.iter().rev() {
+        let Some(join) = process.find_contact(lines) else { continue };
+
+        let returned = next_by_node.insert(process.node, Joined { process: process.clone(), join });
         let sequel = match &returned {
-            Some(next) => classify_return(lines, next, &rejected_disks),
+            Some(next) if has_disk_among(lines, &next.process, &rejected_disks) => Sequel::Rejected,
+            Some(next) => classify_return(lines, next, &leaders),
             None if has_stopped(lines, process) => Sequel::StillDown,
             None => Sequel::Silent,
         };
@@ -72,20 +82,19 @@ pub fn find_absences(lines: &[LogLine], processes: &[Process]) -> Vec<Absence> {
     absences
 }
 
-fn classify_return(lines: &[LogLine], process: &Process, rejected_disks: &BTreeSet<DiskId>) -> Sequel {
-    let restart = process.first_position;
-    let Some(join) = process.join_position else { return Sequel::StillDown };
+fn has_disk_among(lines: &[LogLine], process: &Process, disks: &BTreeSet<DiskId>) -> bool {
+    matches!(lines[process.first_position].event.kind, EventKind::Start { disk: Some(disk), .. } if disks.contains(&disk))
+}
 
-    if let EventKind::Start { disk: Some(disk), .. } = lines[restart].event.kind
-        && rejected_disks.contains(&disk)
-    {
-        return Sequel::Rejected;
-    }
+fn classify_return(lines: &[LogLine], returned: &Joined, leaders: &BTreeMap<Term, NodeId>) -> Sequel {
+    let Joined { ref process, join } = *returned;
+    let term = lines[join].event.term;
 
-    let event = &lines[join].event;
-    match followed_leader(event) {
-        Some(leader) => Sequel::Follows(Return { restart, join, leader, term: event.term }),
-        None => Sequel::Leads,
+    match leaders.get(&term) {
+        Some(&leader) if leader != process.node => {
+            Sequel::Follows(Return { restart: process.first_position, join, leader, term })
+        }
+        _ => Sequel::Other,
     }
 }
 
@@ -143,13 +152,14 @@ fn find_rejected_disks(lines: &[LogLine], processes: &[Process]) -> BTreeSet<Dis
     disks
 }
 
-fn followed_leader(event: &Event) -> Option<NodeId> {
-    match event.kind {
-        EventKind::HeartbeatReceived { from: leader }
-        | EventKind::Installed { from: leader, .. }
-        | EventKind::Append { source: Source::Leader(leader), .. } => Some(leader),
-        _ => None,
+fn find_leaders(lines: &[LogLine]) -> BTreeMap<Term, NodeId> {
+    let leader_lines = lines.iter().filter(|line| line.event.role == Role::Leader);
+
+    let mut leaders = BTreeMap::new();
+    for line in leader_lines {
+        leaders.insert(line.event.term, line.event.node);
     }
+    leaders
 }
 
 /// How an example with a [`Return`] ends.
@@ -167,11 +177,11 @@ impl Absence {
     }
 
     fn lasts_beyond(&self, position: usize) -> bool {
-        self.returned.as_ref().is_none_or(|process| process.first_position > position)
+        self.returned.as_ref().is_none_or(|returned| returned.process.first_position > position)
     }
 
     fn join(&self) -> Option<usize> {
-        self.returned.as_ref()?.join_position
+        self.returned.as_ref().map(|returned| returned.join)
     }
 
     pub fn key_positions(&self) -> Vec<usize> {
@@ -189,7 +199,7 @@ impl Absence {
         let mut clause = format!("{} restarted as a follower of {leader} in term {term}", self.node);
 
         let missed_index = lines[..restart].iter().filter_map(commit_index).max().unwrap_or(0);
-        if let Some(commit) = self.returned.as_ref()?.find_commit(lines, missed_index) {
+        if let Some(commit) = self.returned.as_ref()?.process.find_commit(lines, missed_index) {
             position = position.max(commit);
             clause += ", and caught up";
         }

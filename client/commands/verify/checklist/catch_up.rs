@@ -145,7 +145,7 @@ fn max_commit_before_each_line(lines: &[LogLine]) -> Vec<Index> {
 }
 
 fn measure_progress(lines: &[LogLine], process: &Process, target_index: Index) -> Progress {
-    let has_joined = process.has_joined_cluster();
+    let has_joined = process.has_joined_cluster(lines);
 
     if has_joined && process.find_commit(lines, target_index).is_some() {
         Progress::CaughtUp

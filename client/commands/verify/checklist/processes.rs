@@ -33,8 +33,6 @@ pub struct Process {
     follows_crash: bool,
     /// The position of the first line of the node's next process, if there is one.
     pub next_start_position: Option<usize>,
-    /// The position of the first line in which the process leads, or receives a heartbeat, an entry or a snapshot.
-    pub join_position: Option<usize>,
 }
 
 /// Returns the processes of all nodes, in the order of their first lines.
@@ -46,14 +44,11 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
     for (position, line) in lines.iter().enumerate() {
         let node = line.event.node;
         let latest = latest_by_node.get(&node).copied();
-        let join_position = if leads_or_follows(&line.event) { Some(position) } else { None };
 
         if let Some(latest) = latest {
             let continues_latest_process = !line.is_first_of_process;
             if continues_latest_process {
-                let process = &mut processes[latest];
-                process.last_position = position;
-                process.join_position = process.join_position.or(join_position);
+                processes[latest].last_position = position;
                 continue;
             }
             processes[latest].next_start_position = Some(position);
@@ -69,21 +64,34 @@ pub fn find_processes(lines: &[LogLine]) -> Vec<Process> {
             is_restart,
             follows_crash,
             next_start_position: None,
-            join_position,
         });
     }
     processes
 }
 
 impl Process {
-    pub fn has_joined_cluster(&self) -> bool {
-        self.join_position.is_some()
+    /// Returns true if the process became the leader, or received a heartbeat, an entry or a snapshot from a leader.
+    pub fn has_joined_cluster(&self, lines: &[LogLine]) -> bool {
+        self.find_line(lines, |line| leads_or_follows(&line.event)).is_some()
+    }
+
+    /// Returns the position of the first line that shows the process to lead, or to have heard from a leader. After a
+    /// restart, a COMMIT line shows that up to a heartbeat interval before any other.
+    pub fn find_contact(&self, lines: &[LogLine]) -> Option<usize> {
+        self.find_line(lines, |line| {
+            leads_or_follows(&line.event) || matches!(line.event.kind, EventKind::Commit { .. })
+        })
     }
 
     /// Returns the position of the first line in which the process's commit index reaches `index`.
     pub fn find_commit(&self, lines: &[LogLine], index: Index) -> Option<usize> {
-        let reaches_index = |line: &LogLine| line.event.node == self.node && commit_index(line) >= Some(index);
-        (self.first_position..=self.last_position).find(|&position| reaches_index(&lines[position]))
+        self.find_line(lines, |line| commit_index(line) >= Some(index))
+    }
+
+    /// Searches the lines that this process has logged. Other nodes' lines lie between them.
+    fn find_line(&self, lines: &[LogLine], is_wanted: impl Fn(&LogLine) -> bool) -> Option<usize> {
+        let mut positions = self.first_position..=self.last_position;
+        positions.find(|&position| lines[position].event.node == self.node && is_wanted(&lines[position]))
     }
 
     /// Returns true for a process that seems to stand in for a stopped node.
@@ -95,7 +103,7 @@ impl Process {
     /// 2. To "restart" the node, it crashes the stand-in. The next process joins the cluster.
     pub fn imitates_stopped_node(&self, lines: &[LogLine]) -> bool {
         let crashes = is_crash(&lines[self.last_position].event) && self.next_start_position.is_some();
-        self.follows_crash && crashes && !self.has_joined_cluster()
+        self.follows_crash && crashes && !self.has_joined_cluster(lines)
     }
 }
 

@@ -336,6 +336,15 @@ fn dead_follower_is_the_newest_that_misses_a_string() {
 }
 
 #[test]
+fn follower_has_returned_once_it_commits_even_if_no_heartbeat_follows() {
+    let mut script = Script::new();
+    script.append("grün").stop(3).start(3).line(3, "FOLLOWER", "COMMIT     1@1 \"grün\"");
+
+    let sentence = script.shown(Topic::DeadFollower).sentence;
+    assert!(sentence.ends_with("node_3 restarted as a follower of node_1 in term 1, and caught up."), "{sentence}");
+}
+
+#[test]
 fn follower_that_has_not_returned_counts_only_if_the_cluster_went_on_without_it() {
     let flaw = |script: &mut Script| script.find(Topic::DeadFollower).ok().map(|shown| shown.flaw);
 
