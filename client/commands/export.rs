@@ -16,6 +16,7 @@ use crate::net::pagination::{PageReader, ResponsePage, UNLIMITED_BYTES};
 use crate::terminal::container::explain_file_error_with_hint;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, pluralize, print_stderr};
+use crate::terminal::shell::quote_word;
 
 pub const COMMAND: Command = Command {
     usage: "export [DIR…]",
@@ -26,7 +27,8 @@ committed before the command.
 
 With DIR, read the nodes' data directories instead, and change nothing in them.
 Each DIR is searched with its subdirectories. They may be damaged, of different
-ages, or of different clusters. Only data with a valid checksum is used.
+ages, or of different clusters. Only data with a valid checksum is used. What
+`client reset` has put aside is skipped, unless you name its directory.
 
 Examples:
   client export > backup.txt
@@ -69,6 +71,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 fn report(export: &Export) -> Result<(), Failure> {
+    for dir in &export.skipped_dirs {
+        print_stderr(format_args!("skipped {}, which a reset has put aside\n", dir.display()));
+    }
     for warning in &export.warnings {
         print_stderr(format_args!("warning: {warning}\n"));
     }
@@ -103,10 +108,9 @@ fn read_directories(names: &[String], progress: &ProgressLine) -> Result<Export,
                 path.display(),
                 explain_file_error_with_hint(&error, MOUNT_HINT)
             ),
-            ReadError::NoData => format!(
-                "found no data of a node in {}\nhelp: a data directory has files such as wal.1",
-                names.join(", ")
-            ),
+            ReadError::NoData { skipped } => {
+                format!("found no data of a node in {}\nhelp: {}", names.join(", "), no_data_help(&skipped))
+            }
             ReadError::NewerFormat { dir, version } => format!(
                 "{} has data format {version}, and this client knows the formats up to {DATA_FORMAT}\n\
                  help: use the version that wrote it. If there is none, remove the damaged file `format` there",
@@ -114,6 +118,15 @@ fn read_directories(names: &[String], progress: &ProgressLine) -> Result<Export,
             ),
         })
     })
+}
+
+fn no_data_help(skipped_dirs: &[PathBuf]) -> String {
+    if skipped_dirs.is_empty() {
+        return "a data directory has files such as wal.1".to_string();
+    }
+
+    let names: Vec<String> = skipped_dirs.iter().map(|dir| quote_word(&dir.to_string_lossy())).collect();
+    format!("to export data that a reset has put aside, name its directories, out of: {}", names.join(" "))
 }
 
 /// Each list is read at one moment. The nodes have no request that reads all of them at once.

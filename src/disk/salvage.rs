@@ -17,6 +17,16 @@ use super::{committed, format};
 use crate::store::{KvStore, snapshot};
 use crate::types::{Persistent, Record, SnapshotMeta};
 
+/// How often a directory is read, while a running node keeps deleting the listed files.
+const MAX_READS: usize = 10;
+
+/// Everything that [`read_all`] has found.
+pub struct Found {
+    pub directories: Vec<Salvaged>,
+    /// The directories with data that a reset has put aside. They are not read, unless they are one of the roots.
+    pub skipped: Vec<PathBuf>,
+}
+
 /// The intact contents of one data directory.
 pub struct Salvaged {
     pub dir: Arc<Path>,
@@ -58,8 +68,10 @@ pub enum ReadError {
         path: PathBuf,
         error: io::Error,
     },
-    /// No directory has a log file or a snapshot.
-    NoData,
+    /// No directory has a log file or a snapshot, except perhaps the skipped ones.
+    NoData {
+        skipped: Vec<PathBuf>,
+    },
     /// A newer version of this program wrote the directory.
     NewerFormat {
         dir: PathBuf,
@@ -72,54 +84,93 @@ fn error_at(path: &Path) -> impl Fn(io::Error) -> ReadError {
 }
 
 /// Reads all data directories in `roots` and below them. Calls `on_file` before it reads a file that may be large.
-pub fn read_all(roots: &[PathBuf], on_file: &dyn Fn(&Path)) -> Result<Vec<Salvaged>, ReadError> {
+pub fn read_all(roots: &[PathBuf], on_file: &dyn Fn(&Path)) -> Result<Found, ReadError> {
+    let Tree { dirs, skipped } = Tree::walk(roots)?;
+
     let mut directories = Vec::new();
     let mut has_data = false;
-
-    for dir in find_directories(roots)? {
-        let listing = Listing::try_read(&dir).map_err(error_at(&dir))?;
-        let has_files = !listing.wals.is_empty() || !listing.snapshots.is_empty() || !listing.removed.is_empty();
+    for dir in dirs {
+        let has_files = Listing::try_read(&dir).map_err(error_at(&dir))?.has_data();
         has_data |= has_files;
 
         // Without other files, `committed` still shows how long the log was.
         if has_files || dir.join(committed::FILE_NAME).is_file() {
-            directories.push(read_directory(&dir, listing, on_file)?);
+            directories.push(read_changing_directory(&dir, on_file)?);
         }
     }
 
-    if has_data { Ok(directories) } else { Err(ReadError::NoData) }
+    if has_data { Ok(Found { directories, skipped }) } else { Err(ReadError::NoData { skipped }) }
 }
 
-/// Returns `roots` and all directories below them, each only once. Follows symbolic links.
-fn find_directories(roots: &[PathBuf]) -> Result<Vec<PathBuf>, ReadError> {
-    let mut found = Vec::new();
-    let mut real_paths = BTreeSet::new();
-    let mut unvisited = roots.to_vec();
+/// Some roots and all directories below them, each only once.
+struct Tree {
+    dirs: Vec<PathBuf>,
+    skipped: Vec<PathBuf>,
+}
 
-    while let Some(dir) = unvisited.pop() {
-        let real_path = dir.canonicalize().map_err(error_at(&dir))?;
-        let is_new = real_paths.insert(real_path);
-        if !is_new {
-            continue;
-        }
+impl Tree {
+    /// Follows symbolic links.
+    fn walk(roots: &[PathBuf]) -> Result<Tree, ReadError> {
+        let mut dirs = Vec::new();
+        let mut skipped = Vec::new();
+        let mut real_paths = BTreeSet::new();
+        let mut unvisited = roots.to_vec();
 
-        for entry in fs::read_dir(&dir).map_err(error_at(&dir))? {
-            let path = entry.map_err(error_at(&dir))?.path();
-            // This fails for a broken link, which may have led to a node's directory.
-            let metadata = fs::metadata(&path).map_err(error_at(&path))?;
-            if metadata.is_dir() {
-                unvisited.push(path);
+        while let Some(dir) = unvisited.pop() {
+            let real_path = dir.canonicalize().map_err(error_at(&dir))?;
+            let is_new = real_paths.insert(real_path);
+            if !is_new {
+                continue;
             }
-        }
-        found.push(dir);
-    }
 
-    found.sort();
-    Ok(found)
+            for path in subdirectories(&dir)? {
+                if directory::is_put_aside(&path) {
+                    skipped.push(path);
+                } else {
+                    unvisited.push(path);
+                }
+            }
+            dirs.push(dir);
+        }
+
+        skipped.retain(|path| !path.canonicalize().is_ok_and(|real_path| real_paths.contains(&real_path)));
+        skipped.sort();
+        dirs.sort();
+        Ok(Tree { dirs, skipped })
+    }
 }
 
-fn read_directory(dir: &Path, mut listing: Listing, on_file: &dyn Fn(&Path)) -> Result<Salvaged, ReadError> {
+fn subdirectories(dir: &Path) -> Result<Vec<PathBuf>, ReadError> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(dir).map_err(error_at(dir))? {
+        let path = entry.map_err(error_at(dir))?.path();
+
+        match fs::metadata(&path) {
+            Ok(metadata) if metadata.is_dir() => paths.push(path),
+            Ok(_) => {}
+            // A running node has deleted the file. But a broken link may have led to a node's directory.
+            Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {}
+            Err(error) => return Err(error_at(&path)(error)),
+        }
+    }
+    Ok(paths)
+}
+
+/// Starts again if a file has disappeared, as it does when a running node takes a snapshot.
+fn read_changing_directory(dir: &Path, on_file: &dyn Fn(&Path)) -> Result<Salvaged, ReadError> {
+    for _ in 1..MAX_READS {
+        match read_directory(dir, on_file) {
+            Err(ReadError::Io { error, .. }) if error.kind() == ErrorKind::NotFound => {}
+            result => return result,
+        }
+    }
+    read_directory(dir, on_file)
+}
+
+fn read_directory(dir: &Path, on_file: &dyn Fn(&Path)) -> Result<Salvaged, ReadError> {
     check_format(dir)?;
+
+    let mut listing = Listing::try_read(dir).map_err(error_at(dir))?;
     listing.snapshots.sort();
     listing.wals.sort();
     listing.removed.sort();

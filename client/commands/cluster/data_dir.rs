@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_lab::program::{read_cluster_size, would_start_empty};
+use raft_lab::program::{is_put_aside, read_cluster_size, would_start_empty};
 use raft_lab::runs;
 use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 
@@ -44,7 +44,8 @@ fn node_dirs(dir: &Path) -> impl Iterator<Item = PathBuf> {
 }
 
 fn check_new_cluster_is_intended(dir: &Path) -> Result<(), Failure> {
-    let (problem, advice) = if is_run_with_output(dir) {
+    // After a reset, a run has empty directories for its nodes.
+    let (problem, advice) = if is_run_with_output(dir) && !node_dirs(dir).any(|node_dir| node_dir.is_dir()) {
         let advice = "name the directory that the cluster printed after \"data in\", which may be an earlier run";
         ("is a run without a cluster's data".to_string(), advice.to_string())
     } else if read_cluster_size(dir).is_some() {
@@ -86,6 +87,7 @@ fn find_node_dir_below(dir: &Path) -> Option<PathBuf> {
         let Ok(entries) = unsearched.pop_front()?.read_dir() else { continue };
         let non_files = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| !kind.is_file()));
         let mut paths: Vec<PathBuf> = non_files.map(|entry| entry.path()).collect();
+        paths.retain(|path| !is_put_aside(path));
         paths.sort();
 
         for path in paths {

@@ -45,8 +45,8 @@ mod write;
 
 use std::path::{Path, PathBuf};
 
-use crate::disk::salvage;
 pub use crate::disk::salvage::ReadError;
+use crate::disk::salvage::{self, Found};
 pub use import::{Import, ParseError};
 pub use warning::Warning;
 pub use write::Export;
@@ -55,7 +55,8 @@ pub use write::Export;
 pub fn from_directories(roots: &[PathBuf], on_file: &dyn Fn(&Path)) -> Result<Export, ReadError> {
     let mut export = Export::default();
 
-    let mut directories = salvage::read_all(roots, on_file)?;
+    let Found { mut directories, skipped } = salvage::read_all(roots, on_file)?;
+    export.skipped_dirs = skipped;
     for directory in &mut directories {
         export.warnings.extend(directory.damaged_files.drain(..).map(Warning::Damaged));
     }

@@ -405,7 +405,7 @@ fn two_clusters_stay_apart() {
 fn directories_without_data_or_of_a_newer_format_are_refused() {
     let rescue = Rescue::new();
     assert!(matches!(rescue.read(), Err(ReadError::Io { .. })));
-    assert!(matches!(rescue.file("n1/lock", "").read(), Err(ReadError::NoData)));
+    assert!(matches!(rescue.file("n1/lock", "").read(), Err(ReadError::NoData { .. })));
     assert!(rescue.wal(1, "1@1 no-op").file("n1/format", b"\xff").read().is_ok());
     assert!(matches!(rescue.file("n1/format", "3\n").read(), Err(ReadError::NewerFormat { version: 3, .. })));
 }

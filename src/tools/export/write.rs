@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::limits::TrialStore;
@@ -21,6 +21,8 @@ pub struct Export {
     pub(super) strings: Vec<ExportedString>,
     pub(super) keys: BTreeMap<Arc<str>, ExportedKey>,
     pub warnings: Vec<Warning>,
+    /// The directories with data that `client reset` has put aside. The file does not mention them.
+    pub skipped_dirs: Vec<PathBuf>,
 }
 
 pub(super) struct ExportedString {

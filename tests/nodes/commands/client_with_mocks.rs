@@ -458,7 +458,7 @@ fn short_help_fits_terminal_and_points_to_all_commands() {
     assert!(short_help.lines().count() <= 22 && short_help.contains("`client help all`"), "{short_help}");
     assert!(short_help.contains("client/docs/raft.md"), "{short_help}");
     let all_commands = listed_commands(&help_output(&["help", "all"]));
-    assert_eq!(all_commands.len(), 25, "{all_commands:?}");
+    assert_eq!(all_commands.len(), 26, "{all_commands:?}");
     for name in &all_commands {
         assert!(help_output(&["help", name]).contains(&format!("Usage: client {name}")), "{name}");
         assert_eq!(help_output(&["help", name]), help_output(&[name, "--help"]));

@@ -175,6 +175,18 @@ fn directory_near_a_cluster_is_refused() {
 }
 
 #[test]
+fn directory_starts_a_new_cluster_after_a_reset() {
+    let dir = TempDir::new();
+    for (flags, data_dir) in [(&[][..], "runs/1"), (&["--data-dir", "Zoë's data"], "Zoë's data")] {
+        assert!(start_in_and_quit(dir.path(), 1, &[], flags).status.success());
+        assert!(client_command(&["reset", data_dir]).current_dir(dir.path()).output().unwrap().status.success());
+
+        let output = start_in_and_quit(dir.path(), 1, &[], &["--data-dir", data_dir]);
+        assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+    }
+}
+
+#[test]
 fn any_other_directory_starts_a_new_cluster() {
     // A copy to a full disk can leave an empty log file.
     for file in [".DS_Store", "settings", "notes/über/raft.txt", "node_1/wal.1"] {

@@ -28,6 +28,7 @@ mod output_files;
 mod play;
 mod quoted;
 mod report;
+mod reset;
 mod resume;
 mod scenario;
 mod screen;
