@@ -9,7 +9,7 @@
 //! - A write to a key becomes a comment if no log has applied it, as for a truncated entry.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -21,25 +21,54 @@ use crate::types::{Command, Entry, EntryId, KeyWrite, LOG_KEY, Session, WriteKin
 
 /// The first of `clusters` must have the most up-to-date log.
 pub(super) fn add_clusters(export: &mut Export, clusters: &[ClusterCopies]) {
-    for (cluster_number, copies) in clusters.iter().enumerate() {
-        let replays = replay_all(copies);
-        warn_of_losses(export, copies, &replays);
+    let all_replays: Vec<Vec<Replay>> = clusters.iter().map(replay_all).collect();
+    let mut added_writes = BTreeSet::new();
+
+    for (cluster_number, (copies, replays)) in clusters.iter().zip(&all_replays).enumerate() {
+        warn_of_losses(export, copies, replays);
 
         let first_string = export.strings.len();
+        let newer_clusters = NewerClusters::new(&all_replays[..cluster_number]);
         for (number, replay) in replays.iter().enumerate() {
             let newer_replays = &replays[..number];
             let is_newest_of_all = cluster_number == 0 && newer_replays.is_empty();
             let only_in = if is_newest_of_all { None } else { Some(replay.dir) };
 
-            add_strings(export, replay, newer_replays, only_in);
+            add_strings(export, replay, newer_replays, &newer_clusters, only_in);
             add_lists(export, replay, newer_replays, only_in);
         }
-        add_unapplied_entries(export, copies, &replays);
+
+        for (entry, dir) in unapplied_entries(copies, &all_replays) {
+            let is_new = added_writes.insert(WriteId::of(entry));
+            if is_new {
+                add_entry(export, entry, dir, replays);
+            }
+        }
 
         export.strings[first_string..].sort_by_key(|string| string.id);
     }
 
     export.warn_of_additions();
+}
+
+/// The clusters whose strings the export already has. Two clusters can have the same write: a client may retry it in a
+/// new cluster, and both may have imported the same file.
+struct NewerClusters<'a> {
+    replays: Vec<&'a Replay<'a>>,
+    texts: HashSet<&'a Arc<str>>,
+}
+
+impl<'a> NewerClusters<'a> {
+    fn new(clusters: &'a [Vec<Replay<'a>>]) -> NewerClusters<'a> {
+        let replays: Vec<&Replay> = clusters.iter().flatten().collect();
+        let strings = replays.iter().flat_map(|replay| replay.store.strings().iter());
+        NewerClusters { texts: strings.map(|(_, text)| text).collect(), replays }
+    }
+
+    /// The text must match too, because a program that makes up its session can use the same one in each cluster.
+    fn have_string(&self, string: &StringWrite) -> bool {
+        self.replays.iter().any(|replay| replay.has_applied(string.session)) && self.texts.contains(string.text)
+    }
 }
 
 /// Replays each log, and each snapshot that no log starts with. The most up-to-date one comes first.
@@ -57,8 +86,14 @@ fn replay_all(copies: &ClusterCopies) -> Vec<Replay<'_>> {
     replays
 }
 
-/// Adds the strings of `replay` that none of the `newer` replays has.
-fn add_strings(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: Option<&Arc<Path>>) {
+/// Adds the strings of `replay` that none of the `newer` replays of its cluster has, and no newer cluster.
+fn add_strings(
+    export: &mut Export,
+    replay: &Replay,
+    newer: &[Replay],
+    newer_clusters: &NewerClusters,
+    only_in: Option<&Arc<Path>>,
+) {
     let mut previous_id = EntryId::ZERO;
     let mut position = 0;
 
@@ -67,7 +102,7 @@ fn add_strings(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: 
         previous_id = *id;
 
         let string = StringWrite { id: *id, session: replay.session_at(*id), position, text };
-        if !newer.iter().any(|newer| newer.has_string(&string)) {
+        if !newer.iter().any(|newer| newer.has_string(&string)) && !newer_clusters.have_string(&string) {
             export.strings.push(ExportedString { id: *id, text: text.clone(), only_in: only_in.cloned() });
         }
     }
@@ -94,23 +129,22 @@ fn add_lists(export: &mut Export, replay: &Replay, newer: &[Replay], only_in: Op
     }
 }
 
-/// Adds the writes of the entries that are in no replayed log, unless a replay has applied them in another entry.
-fn add_unapplied_entries(export: &mut Export, copies: &ClusterCopies, replays: &[Replay]) {
-    let mut added = BTreeSet::new();
+/// Returns the entries of `copies` that no replay has, and whose write no replay has applied in another entry. The
+/// replays of all clusters count: a node that joins another cluster truncates the entries of its old one.
+fn unapplied_entries<'a>(copies: &'a ClusterCopies, all_replays: &[Vec<Replay>]) -> Vec<(&'a Entry, &'a Arc<Path>)> {
+    let mut entries = Vec::new();
 
     for log in &copies.logs {
         for entry in log.entries.values().chain(&log.truncated) {
-            let is_replayed = replays.iter().any(|replay| replay.log.entries.get(&entry.id.index) == Some(&entry));
-            if is_replayed || is_session_query(entry) {
-                continue;
-            }
-
-            let is_new = added.insert(WriteId::of(entry));
-            if is_new {
-                add_entry(export, entry, &log.dir, replays);
+            let has_write = |replay: &Replay| {
+                replay.log.entries.get(&entry.id.index) == Some(&entry) || replay.has_applied(session_of(entry))
+            };
+            if !all_replays.iter().flatten().any(has_write) && !is_session_query(entry) {
+                entries.push((entry, &log.dir));
             }
         }
     }
+    entries
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

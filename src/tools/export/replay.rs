@@ -120,7 +120,7 @@ impl<'a> Replay<'a> {
         self.sessions.get(&id).copied()
     }
 
-    fn has_applied(&self, session: Option<Session>) -> bool {
+    pub(super) fn has_applied(&self, session: Option<Session>) -> bool {
         let Some(session) = session else { return false };
 
         let state = self.log.snapshot.and_then(|snapshot| snapshot.store.session_states().get(&session.client));

@@ -1,7 +1,7 @@
 //! Exports directories that are written by hand, and parses files. `tests/nodes/storage/repairs` damages real ones.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::import::{FNV_OFFSET_BASIS, fnv1a};
 use super::{Export, Import, ParseError, ReadError, Warning, from_directories};
@@ -399,6 +399,55 @@ fn two_clusters_stay_apart() {
         string 1@1 "same" # only in n3
         string 2@1 "more" # only in n3"#,
     );
+}
+
+/// n2 has joined the newer cluster, and has truncated the entries of the older one, which n1 still has.
+#[test]
+fn write_of_another_cluster_counts_once() {
+    let writes = "1@1 append A 1 \"é\"\n2@1 append \"no session\"\n3@1 put A 2 \"k\" \"v\"";
+    let rescue = Rescue::new();
+    rescue.wal(1, &format!("identity cluster=00000000000000aa\n{writes}"));
+    rescue.wal(2, &format!("{writes}\ntruncate from=1\n1@5 no-op\nidentity cluster=00000000000000bb"));
+
+    rescue.assert_exports(
+        DOUBTFUL,
+        r#"# warning: strings and keys that the newest log lacks: 3, marked "only in n1"
+        string 1@1 "é" # only in n1
+        string 2@1 "no session" # only in n1
+        key "k" # only in n1
+        value "v""#,
+    );
+}
+
+/// Both clusters have imported the same file, in session A. A program has used session B in both, for different writes.
+#[test]
+fn write_that_two_clusters_have_applied_counts_once() {
+    let rescue = Rescue::new();
+    rescue.wal(1, "identity cluster=00000000000000aa\n1@1 append A 1 \"é\"\n2@1 append B 1 \"old\"");
+    rescue.wal(2, "identity cluster=00000000000000bb\n1@2 append A 1 \"é\"\n2@2 append B 1 \"new\"");
+
+    rescue.assert_exports(
+        DOUBTFUL,
+        r#"# warning: strings and keys that the newest log lacks: 1, marked "only in n1"
+        string 1@2 "é"
+        string 2@2 "new"
+        string 2@1 "old" # only in n1"#,
+    );
+}
+
+#[test]
+fn directory_is_read_again_if_a_running_node_deletes_a_file() {
+    let rescue = Rescue::new();
+    rescue.file("n1/wal.1", encode_lines("1@1 append \"é\"")).wal(2, "1@1 append \"é\"");
+
+    let take_snapshot = |file: &Path| {
+        if file.ends_with("wal.1") {
+            rescue.compacted(1, "1@1 append \"é\"", "2@1 append \"later\"");
+            fs::remove_file(file).unwrap();
+        }
+    };
+    let export = from_directories(&[rescue.path("")], &take_snapshot).unwrap();
+    assert_eq!((export.string_count(), export.warnings.len()), (2, 0));
 }
 
 #[test]
