@@ -54,6 +54,8 @@ pub struct Records {
     /// True if the last file is missing, is cut off, or has damage after its last entry. It may then have had further
     /// entries.
     pub is_end_damaged: bool,
+    /// True if any file is cut off, or has a damaged line.
+    pub is_damaged: bool,
 }
 
 pub struct DamagedFile {
@@ -272,6 +274,7 @@ impl DirectoryReader<'_> {
 
             let damage = records.add_file(trim_trailing_nuls(&bytes));
             records.is_end_damaged = damage.is_after_last_entry || damage.is_cut_off;
+            records.is_damaged |= damage.is_cut_off || !damage.lines.is_empty();
 
             match &damage.lines[..] {
                 [] if damage.is_cut_off => self.note_damage(&name, "the file is cut off"),

@@ -23,6 +23,8 @@ pub(super) struct Log {
     /// The entries that the node knew to be committed, each with the checksum of the log up to it.
     pub(super) commits: Vec<LogPrefix>,
     pub(super) is_end_damaged: bool,
+    /// Whether a file `removed.N` of the directory has a part that cannot be read.
+    pub(super) has_removed_damage: bool,
 }
 
 impl Log {
@@ -35,6 +37,7 @@ impl Log {
             truncated: Vec::new(),
             commits: Vec::new(),
             is_end_damaged: files.is_end_damaged,
+            has_removed_damage: false,
         };
 
         for record in files.records {
@@ -77,6 +80,10 @@ impl Log {
         self.entries.get(&entry.id.index) == Some(entry)
     }
 
+    pub(super) fn has_entries(&self) -> bool {
+        self.end().index > 0
+    }
+
     /// Returns the last entry that the log is known to have had, even if that entry is lost.
     pub(super) fn end(&self) -> EntryId {
         let last_entry = self.entries.values().next_back().map(|entry| entry.id);
@@ -101,6 +108,7 @@ impl ClusterCopies {
 
         let mut log = Log::new(&directory.dir, directory.wal);
         log.commits.extend(directory.committed);
+        log.has_removed_damage = directory.removed.is_damaged;
         self.logs.push(log);
 
         // The node has continued without these batches, so they form a log of their own. Their end is always damaged.

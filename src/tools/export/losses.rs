@@ -1,7 +1,6 @@
 //! Finds out whether the copies of a cluster may lack committed entries.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use super::copies::{ClusterCopies, Log};
 use super::replay::Replay;
@@ -13,6 +12,7 @@ use crate::types::{NodeId, majority};
 pub(super) fn warn_of_losses(export: &mut Export, copies: &ClusterCopies, replays: &[Replay]) {
     warn_of_gaps(export, replays);
     warn_of_lost_ends(export, copies);
+    warn_of_removed_writes(export, copies);
     warn_of_minority(export, copies);
 }
 
@@ -46,8 +46,7 @@ fn warn_of_gaps(export: &mut Export, replays: &[Replay]) {
 fn warn_of_lost_ends(export: &mut Export, copies: &ClusterCopies) {
     let end = copies.end();
     let damaged_logs: Vec<&Log> = copies.logs.iter().filter(|log| log.is_end_damaged).collect();
-    let intact_logs = copies.logs.iter().filter(|log| !log.is_end_damaged && log.end() == end);
-    let intact_nodes: BTreeSet<NodeId> = intact_logs.filter_map(|log| Some(log.owner?.node)).collect();
+    let intact_nodes = nodes_where(copies, |log| !log.is_end_damaged && log.end() == end);
 
     if let Some(size) = copies.cluster_size() {
         // With more logs than nodes, the intact ones may be older copies of the damaged ones.
@@ -59,12 +58,37 @@ fn warn_of_lost_ends(export: &mut Export, copies: &ClusterCopies) {
     export.warnings.extend(damaged_logs.iter().map(|log| Warning::LostEnd { dir: log.dir.clone() }));
 }
 
-/// Only the logs of a majority are certain to have every committed entry.
-fn warn_of_minority(export: &mut Export, copies: &ClusterCopies) {
-    let Some(size) = copies.cluster_size() else { return };
-    let dirs: BTreeSet<&Path> = copies.logs.iter().filter(|log| log.end().index > 0).map(|log| &*log.dir).collect();
-
-    if (1..majority(size)).contains(&dirs.len()) {
-        export.warnings.push(Warning::Minority { count: dirs.len(), size });
+/// A node that restarts removes the damaged end of its log, which then looks whole. That end may have been a committed
+/// write. But such a write is in the log of some node of each majority.
+fn warn_of_removed_writes(export: &mut Export, copies: &ClusterCopies) {
+    let damaged_nodes = nodes_where(copies, |log| log.has_removed_damage || log.is_end_damaged);
+    let intact_count = nodes_where(copies, Log::has_entries).difference(&damaged_nodes).count();
+    if copies.cluster_size().is_some_and(|size| intact_count >= majority(size)) {
+        return;
     }
+
+    let damaged_logs = copies.logs.iter().filter(|log| log.has_removed_damage);
+    export.warnings.extend(damaged_logs.map(|log| Warning::RemovedEnd { dir: log.dir.clone() }));
+}
+
+/// Only the logs of a majority are certain to have every committed entry. An empty log may be that of a lost disk, so
+/// empty logs are a new cluster only if all nodes have one.
+fn warn_of_minority(export: &mut Export, copies: &ClusterCopies) {
+    let Some(size) = copies.cluster_size() else {
+        export.warnings.push(Warning::UnknownNodes);
+        return;
+    };
+
+    let count = nodes_where(copies, Log::has_entries).len();
+    let is_new_cluster = copies.end().index == 0 && nodes_where(copies, |_| true).len() == size;
+    if count < majority(size) && !is_new_cluster {
+        export.warnings.push(Warning::Minority { count, size });
+    }
+}
+
+/// Returns the nodes that have such a log. Several copies can be of one node, so a log that has lost the name of its
+/// node does not count.
+fn nodes_where(copies: &ClusterCopies, condition: impl Fn(&Log) -> bool) -> BTreeSet<NodeId> {
+    let logs = copies.logs.iter().filter(|log| condition(log));
+    logs.filter_map(|log| Some(log.owner?.node)).collect()
 }

@@ -225,7 +225,53 @@ fn logs_of_a_minority_are_a_doubt() {
     let warnings = rescue.read().unwrap().warnings;
     assert!(matches!(warnings[..], [Warning::Minority { count: 1, size: 3 }]) && warnings[0].makes_data_uncertain());
 
+    rescue.file("old/wal.1", fs::read(rescue.path("n1/wal.9")).unwrap());
+    assert!(matches!(rescue.read().unwrap().warnings[..], [Warning::Minority { count: 1, size: 3 }]));
+
     assert!(rescue.wal(2, "1@1 no-op").read().unwrap().warnings.is_empty());
+}
+
+#[test]
+fn empty_logs_are_a_doubt_unless_all_nodes_have_one() {
+    let rescue = Rescue::new();
+    for node in 1..=2 {
+        let warnings = rescue.wal(node, "").read().unwrap().warnings;
+        assert!(matches!(warnings[..], [Warning::Minority { count: 0, size: 3 }]));
+    }
+    assert!(rescue.wal(3, "").read().unwrap().warnings.is_empty());
+}
+
+#[test]
+fn log_of_an_unknown_node_is_a_doubt() {
+    Rescue::new().file("n1/wal.1", encode_lines("!node 1 of 3\n1@1 no-op")).assert_exports(
+        DOUBTFUL,
+        "# warning: n1/wal.1 is damaged: skipped line 1
+        # warning: the copies do not show whether they are of a majority, so check for your last writes",
+    );
+}
+
+/// The restart has overwritten the file `committed`, and the later entry has the index of the removed one.
+#[test]
+fn removed_damage_is_a_doubt_unless_a_majority_is_intact() {
+    let is_doubtful = |rescue: &Rescue| {
+        let warnings = rescue.read().unwrap().warnings;
+        warnings.iter().any(|warning| matches!(warning, Warning::RemovedEnd { .. }) && warning.makes_data_uncertain())
+    };
+    let log = "1@1 no-op\n2@2 no-op";
+    let damaged = encode_lines("!2@1 append \"acknowledged\"");
+    let cut_off = &encode_lines("2@1 append \"acknowledged\"")[..30];
+
+    for removed in [&damaged, cut_off] {
+        let rescue = Rescue::new();
+        rescue.wal(1, log).file("n1/removed.1", removed).file("n1/removed.2", encode_lines("vote term=1 for=none"));
+        assert!(is_doubtful(rescue.wal(2, log)));
+
+        // A node that lags still has every write that it has acknowledged.
+        rescue.wal(3, "1@1 no-op").assert_exports(WHOLE, "# warning: n1/removed.1 is damaged: skipped line 1");
+
+        assert!(is_doubtful(rescue.wal(3, "1@1 no-op\n!2@1 no-op")));
+        assert!(is_doubtful(rescue.wal(3, log).file("n3/removed.1", removed)));
+    }
 }
 
 #[test]
@@ -241,6 +287,7 @@ fn snapshot_without_its_log_file_is_a_doubt() {
         DOUBTFUL,
         r#"# warning: n1/wal.9 is damaged: the file is missing
         # warning: the log in n1 has lost its end, so the newest writes may be missing
+        # warning: the copies do not show whether they are of a majority, so check for your last writes
         string 1@1 "a""#,
     );
 }
@@ -265,6 +312,7 @@ fn changed_snapshot_is_skipped() {
 #[test]
 fn removed_batch_is_used() {
     let rescue = Rescue::new();
+    rescue.wal(2, "1@1 no-op").wal(3, "1@1 no-op");
     rescue.wal(1, "1@1 no-op").file("n1/removed.1", encode_lines("2@1 put A 1 \"k\" \"v\"\n!3@1 no-op"));
     rescue.assert_exports(
         WHOLE,

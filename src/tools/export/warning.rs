@@ -20,6 +20,13 @@ pub enum Warning {
     LostEnd {
         dir: Arc<Path>,
     },
+    /// The node of `dir` has removed the damaged end of its log, and the other copies do not rule out that it had a
+    /// committed write.
+    RemovedEnd {
+        dir: Arc<Path>,
+    },
+    /// Each log file has lost its first line, which names the node and the size of the cluster.
+    UnknownNodes,
     /// Only `count` of the cluster's `size` nodes have left a log.
     Minority {
         count: usize,
@@ -67,6 +74,14 @@ impl fmt::Display for Warning {
             }
             Warning::LostEnd { dir } => {
                 write!(f, "the log in {} has lost its end, so the newest writes may be missing", dir.display())
+            }
+            Warning::RemovedEnd { dir } => write!(
+                f,
+                "the node of {} has removed the damaged end of its log at a start, so writes may be missing",
+                dir.display()
+            ),
+            Warning::UnknownNodes => {
+                write!(f, "the copies do not show whether they are of a majority, so check for your last writes")
             }
             Warning::Minority { count, size } => {
                 write!(f, "the copies have logs of only {count} of {size} nodes, so check for your last writes")
