@@ -3,6 +3,7 @@
 
 use std::io::BufWriter;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use raft_lab::export::{self, Export, ReadError, Warning};
 use raft_lab::program::DATA_FORMAT;
@@ -38,7 +39,7 @@ Exit codes:
   0   The file has the state of one log, with no sign of a missing write
   1   Failure. The output cannot be imported
   3   The file can be imported, but writes may be missing, or come from other
-      logs. The warnings give the details
+      logs or different moments. The warnings give the details
 
 client/docs/backup.md and client/docs/data.md have the steps, also for Docker.
 ",
@@ -47,6 +48,8 @@ client/docs/backup.md and client/docs/data.md have the steps, also for Docker.
 };
 
 const EXIT_MAY_BE_INCOMPLETE: u8 = 3;
+/// How often the keys are read again, if one has changed during the read.
+const MAX_REREADS: usize = 3;
 const MOUNT_HINT: &str = "See \"A backup of directories\" in client/docs/backup.md";
 
 fn choose_action(arguments: &Arguments) -> Action {
@@ -129,36 +132,66 @@ fn no_data_help(skipped_dirs: &[PathBuf]) -> String {
     format!("to export data that a reset has put aside, name its directories, out of: {}", names.join(" "))
 }
 
-/// Each list is read at one moment. The nodes have no request that reads all of them at once.
+/// The lists of all keys. The nodes have no request that reads them at once.
+struct Lists {
+    by_key: Vec<(Arc<str>, Vec<Arc<str>>)>,
+    /// If no list has changed since the read began, the index of the last entry at that moment.
+    state_index: Option<Index>,
+}
+
+/// Reads the lists until they are those of one moment, and then the strings up to that moment.
 fn read_cluster(options: &Options, progress: &ProgressLine) -> Result<Export, Failure> {
     let mut reader = PageReader::with_target(options, Target::Leader);
     reader.failure_hint = Some("If the cluster has failed, see \"Rebuild the cluster\" in client/docs/data.md");
-    let applied_before = read_applied_index(&mut reader)?;
+
+    let mut lists = read_lists(&mut reader, options, progress)?;
+    for _ in 0..MAX_REREADS {
+        if lists.state_index.is_none() {
+            lists = read_lists(&mut reader, options, progress)?;
+        }
+    }
 
     let mut export = Export::default();
-    let keys = reader.read_keys(UNLIMITED_BYTES)?;
-    for (number, key) in (1..).zip(keys.strings().filter(|key| key.as_ref() != LOG_KEY)) {
-        let list = get::read_list(&mut reader, options, key)?;
-        export.add_list(key.clone(), list.strings().cloned().collect());
-        progress.show(format_args!("{} read", pluralize(number, "key")));
+    for (key, values) in lists.by_key {
+        export.add_list(key, values);
     }
     export.exclude_keys_beyond_limits();
+    if lists.state_index.is_none() {
+        export.warnings.push(Warning::ChangingKeys);
+    }
 
+    let last_index = lists.state_index.unwrap_or(Index::MAX);
     log::read_from(&mut reader, 1, |page: &ResponsePage| {
         for item in &page.items {
-            if let Answer::Entry { id, text } = item {
+            if let Answer::Entry { id, text } = item
+                && id.index <= last_index
+            {
                 export.add_string(*id, text.clone());
             }
         }
         progress.show(format_args!("{} read", pluralize(export.string_count(), "string")));
         Ok(())
     })?;
-
-    if export.key_count() > 0 && read_applied_index(&mut reader)? != applied_before {
-        progress.clear();
-        print_stderr("note: the log has grown during the export, so the keys may be from different moments\n");
-    }
     Ok(export)
+}
+
+fn read_lists(reader: &mut PageReader, options: &Options, progress: &ProgressLine) -> Result<Lists, Failure> {
+    let start_index = read_applied_index(reader)?;
+    let mut lists = Lists { by_key: Vec::new(), state_index: Some(start_index) };
+
+    let keys = reader.read_keys(UNLIMITED_BYTES)?;
+    for key in keys.strings().filter(|key| key.as_ref() != LOG_KEY) {
+        let list = get::read_list(reader, options, key)?;
+        let is_unchanged =
+            matches!(list.end, Answer::EndOfValues { last_write, .. } if last_write.index <= start_index);
+        if !is_unchanged {
+            lists.state_index = None;
+        }
+
+        lists.by_key.push((key.clone(), list.strings().cloned().collect()));
+        progress.show(format_args!("{} read", pluralize(lists.by_key.len(), "key")));
+    }
+    Ok(lists)
 }
 
 fn read_applied_index(reader: &mut PageReader) -> Result<Index, Failure> {

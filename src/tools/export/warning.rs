@@ -46,6 +46,8 @@ pub enum Warning {
     OtherValues {
         key: Arc<str>,
     },
+    /// Clients have written to the keys of a running cluster during each attempt to read them.
+    ChangingKeys,
     /// This many keys are only comments, because a new cluster would refuse them.
     BeyondLimits {
         count: usize,
@@ -97,6 +99,11 @@ impl fmt::Display for Warning {
             Warning::OtherValues { key } => {
                 write!(f, "the copies have other values for the key {}; they are included as comments", quote(key))
             }
+            Warning::ChangingKeys => write!(
+                f,
+                "the keys kept changing, so they may be from different moments; pause the writers, or use \
+                 `client export DIR`, which also works while the nodes run"
+            ),
             Warning::BeyondLimits { count } => {
                 write!(f, "keys that exceed the limits of a new cluster: {count}; they are included as comments")
             }

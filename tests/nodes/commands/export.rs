@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Output, Stdio};
 
 use crate::common::client_harness::{
-    assert_failure, assert_success, client_command, closed_pipe, run_client, unused_address, utf8,
+    LEADER_STATUS, MockNode, assert_failure, assert_success, client_command, closed_pipe, reply_line, run_client,
+    unused_address, utf8,
 };
 use crate::common::{TempDir, TestCluster};
 
@@ -162,6 +163,47 @@ fn exit_code_tells_a_whole_export_from_a_doubtful_or_failed_one() {
     for part in ["wal.1 is damaged: skipped line ", "no copy has entry ", "1 string and 0 keys, but check the"] {
         assert!(stderr.contains(part), "{stderr}");
     }
+}
+
+/// Returns a leader on which a client writes a string, and then the key `a`, during each of the first `busy_reads`
+/// reads of that key.
+fn leader_with_writer(busy_reads: u64) -> MockNode {
+    let mut applied = 2;
+    let mut reads = 0;
+
+    MockNode::with_status(LEADER_STATUS, move |request| {
+        let lines = match request {
+            "keys" => format!("key \"a\" values=1\nend-of-keys applied={applied} heard=0.001"),
+            "get \"a\"" => {
+                reads += 1;
+                if reads <= busy_reads {
+                    applied += 2;
+                }
+                let end = format!("end-of-values next=2 total=1 changed={applied}@1 applied={applied} heard=0.001");
+                format!("value \"é{applied}\"\n{end}")
+            }
+            _ => {
+                // One more string arrives after the last read of the key.
+                let last = applied + 1;
+                let strings: String = (1..=last).step_by(2).map(|index| format!("{index}@1 \"s\"\n")).collect();
+                format!("{strings}end next={} commit={last}", last + 1)
+            }
+        };
+        reply_line(&lines)
+    })
+}
+
+#[test]
+fn export_of_a_busy_cluster_has_one_state_or_a_warning() {
+    let leader = leader_with_writer(3);
+    let output = run_client(&[&leader.address], &["export"]);
+    assert_eq!(data_lines(&output), format!("{}key \"a\"\nvalue \"é8\"\n", "string \"s\"\n".repeat(4)));
+
+    let leader = leader_with_writer(4);
+    let output = run_client(&[&leader.address], &["export"]);
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
+    assert!(utf8(&output.stderr).contains("from different moments; pause the writers, or use `client export DIR`"));
+    assert!(utf8(&output.stdout).ends_with("value \"é10\"\nend\n"), "{output:?}");
 }
 
 #[test]
