@@ -1,6 +1,7 @@
 //! `client export`: prints all strings and keys as one text file, which `client import` reads. They come from the
 //! running cluster, or from data directories. `src/tools/export/mod.rs` describes the file and the directories.
 
+use std::fmt::Display;
 use std::io::BufWriter;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use crate::commands::{get, log};
 use crate::net::pagination::{PageReader, ResponsePage, UNLIMITED_BYTES};
 use crate::terminal::container::explain_file_error_with_hint;
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, ProgressLine, pluralize, print_stderr};
+use crate::terminal::output::{Failure, ProgressLine, may_share_output, pluralize, print_stderr};
 use crate::terminal::shell::quote_word;
 
 pub const COMMAND: Command = Command {
@@ -57,7 +58,7 @@ fn choose_action(arguments: &Arguments) -> Action {
 }
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
-    let progress = ProgressLine::new();
+    let progress = if may_share_output() { ProgressLine::hidden() } else { ProgressLine::new() };
     let result = if arguments.positional.is_empty() {
         read_cluster(options, &progress)
     } else {
@@ -75,21 +76,29 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
 fn report(export: &Export) -> Result<(), Failure> {
     for dir in &export.skipped_dirs {
-        print_stderr(format_args!("skipped {}, which a reset has put aside\n", dir.display()));
+        print_message(format_args!("skipped {}, which a reset has put aside", dir.display()));
     }
     for warning in &export.warnings {
-        print_stderr(format_args!("warning: {warning}\n"));
+        print_message(format_args!("warning: {warning}"));
     }
 
     let counts = format_counts(export.string_count(), export.key_count());
     if !export.warnings.iter().any(Warning::makes_data_uncertain) {
-        print_stderr(format_args!("exported {counts}\n"));
+        print_message(format_args!("exported {counts}"));
         return Ok(());
     }
 
     let section = "\"The warnings of an export\" in client/docs/data.md";
-    print_stderr(format_args!("exported {counts}, but check the warnings: see {section}\n"));
+    print_message(format_args!("exported {counts}, but check the warnings: see {section}"));
     Err(Failure::AlreadyReported(EXIT_MAY_BE_INCOMPLETE))
+}
+
+/// Prints a message as a comment if it may end up in the file.
+fn print_message(message: impl Display) {
+    let prefix = if may_share_output() { "# " } else { "" };
+    for line in message.to_string().lines() {
+        print_stderr(format_args!("{prefix}{line}\n"));
+    }
 }
 
 /// Returns a text such as `5 strings and 1 key`.
@@ -143,6 +152,9 @@ struct Lists {
 fn read_cluster(options: &Options, progress: &ProgressLine) -> Result<Export, Failure> {
     let mut reader = PageReader::with_target(options, Target::Leader);
     reader.failure_hint = Some("If the cluster has failed, see \"Rebuild the cluster\" in client/docs/data.md");
+    if may_share_output() {
+        reader.wait_quietly();
+    }
 
     let mut lists = read_lists(&mut reader, options, progress)?;
     for _ in 0..MAX_REREADS {

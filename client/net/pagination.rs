@@ -173,6 +173,11 @@ impl PageReader {
         self.connection.retries_forever = true;
     }
 
+    /// Turns off the notes about a long wait.
+    pub fn wait_quietly(&mut self) {
+        self.connection.is_quiet = true;
+    }
+
     /// If any node may serve the reads, switches to the node with the most recent local copy.
     pub fn prefer_newest_copy(&mut self) {
         if self.target() == Target::AnyNode {

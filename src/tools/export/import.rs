@@ -169,6 +169,10 @@ impl Parser {
             Some(version) if version > VERSION => {
                 Err(TextError(format!("the file has version {version}, so it needs a newer client")))
             }
+            // 0.17.0 has written its progress and its summary into the file, if it ran under `docker exec -t`.
+            None if line.contains(&format!("{HEADER} {VERSION}")) => Err(TextError(format!(
+                "`{HEADER} {VERSION}` has other text around it. Delete that text, and any text after the line `end`"
+            ))),
             _ => Err(TextError(format!("expected `{HEADER} {VERSION}`, found {}", quote_excerpt(line)))),
         }
     }

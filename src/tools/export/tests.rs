@@ -578,6 +578,7 @@ fn invalid_lines_are_refused_with_their_cause() {
     let file = |lines: &str| format!("raft-lab export 1\n{lines}\nend\n");
     let cases = [
         ("2@1 \"SET 5\"\n".to_string(), 1, "expected `raft-lab export 1`, found \"2@1"),
+        (format!("\r\x1b[K1 key read\r\x1b[K{}", file("")), 1, "has other text around it. Delete"),
         ("raft-lab export 2\nend\n".to_string(), 1, "version 2, so it needs a newer client"),
         (sample_file().repeat(2), 8, "expected nothing after `end`"),
         (sample_file().replace('é', "├⌐"), 2, "\"é\" has become \"├⌐\""),

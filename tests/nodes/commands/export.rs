@@ -216,17 +216,48 @@ fn terminal_shows_the_progress() {
     let file = write_file(&dir, "string \"é\"\nkey \"a\"\n");
     let cluster = TestCluster::start(1);
     let data_dir = cluster.data_dir(1);
+    let peer_list = cluster.peer_list();
 
     for (arguments, progress, last_line) in [
         (&["import", file.to_str().unwrap()][..], "2 of 2 writes done", "imported 1 string and 1 key"),
         (&["export"], "1 string read", "exported 1 string and 1 key"),
         (&["export", data_dir.to_str().unwrap()], "reading wal.1", "exported 1 string and 1 key"),
     ] {
-        let mut terminal = Terminal::start(&[&["--cluster", &cluster.peer_list()], arguments].concat());
+        let setup =
+            if arguments[0] == "export" { "stty cols 80 rows 24; exec > /dev/null" } else { "stty cols 80 rows 24" };
+        let arguments = [&["--cluster", &peer_list], arguments].concat();
+        let mut terminal = Terminal::start_with_setup(setup, &arguments);
         terminal.wait_for_row(0, &[last_line]);
         terminal.wait_for_exit();
 
         assert!(terminal.raw_output().contains(progress), "{}", terminal.raw_output());
         assert!(!terminal.rows().concat().contains(progress), "{:#?}", terminal.rows());
+    }
+}
+
+/// `docker exec -it … > FILE` gives both streams one terminal, and copies its text into the file.
+#[test]
+#[cfg(unix)]
+#[ignore = "needs python3"]
+fn export_through_a_terminal_can_be_imported() {
+    use crate::common::terminal::Terminal;
+    use crate::storage::missing_entry::commit_on_all_nodes;
+
+    let dir = TempDir::new();
+    let file = dir.path().join("backup.txt");
+    let mut cluster = TestCluster::start(3);
+    commit_on_all_nodes(&cluster, "é");
+    cluster.kill(1);
+
+    // The logs of one node get a warning.
+    let data_dir = cluster.data_dir(1);
+    for arguments in [["--cluster", &cluster.peer_list(), "export"], ["export", "--", data_dir.to_str().unwrap()]] {
+        let mut terminal = Terminal::start(&arguments);
+        terminal.wait_for_row(0, &["# exported 1 string"]);
+        terminal.close();
+
+        fs::write(&file, terminal.raw_output()).unwrap();
+        let check = run_client(&[], &["import", "--check", file.to_str().unwrap()]);
+        assert_success(&check, "the file is valid, and has 1 string and 0 keys\n");
     }
 }
