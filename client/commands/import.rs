@@ -10,8 +10,9 @@ use std::sync::Arc;
 use raft_lab::export::{Import, ParseError};
 use raft_lab::session::changes::WINDOW;
 use raft_lab::session::endpoints::Target;
+use raft_lab::session::idempotent::IdempotentRequest;
 use raft_lab::stdio;
-use raft_lab::types::{LOG_KEY, Session};
+use raft_lab::types::{ClientId, LOG_KEY, Session};
 use raft_lab::wire::client::{Answer, Request};
 
 use crate::commands::demo::SAMPLE_STRINGS;
@@ -71,10 +72,11 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     // Data in the cluster is acceptable only if an import of this file has begun.
     let mut next = Session { client: import.session(), seq: 1 };
     if !read_lengths(&mut reader)?.is_empty() {
-        match writer.query_next_seq(next.client)? {
-            Some(seq) if seq > 1 => next.seq = seq,
-            _ => return Err(other_data_error(options, &mut reader)),
+        let last_seq = read_last_seq(&mut reader, next.client)?;
+        if last_seq == 0 {
+            return Err(other_data_error(options, &mut reader));
         }
+        next.seq = last_seq + 1;
     }
 
     let written_count = write_from(&mut writer, &import, next).map_err(|failure| {
@@ -89,9 +91,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         format!("imported {}", describe_contents(&import))
     };
 
-    // Other clients may have written during the import. Since an earlier attempt, they may also have replaced values.
+    // Other clients may have written meanwhile, such as an import of another file.
     let has_same_lengths = read_lengths(&mut reader)? == lengths_in(&import);
-    if !has_same_lengths || (is_repeated && !has_same_values(&mut reader, options, &import)?) {
+    if !has_same_lengths || !has_same_values(&mut reader, options, &import)? {
         return Err(Failure::Failed(format!(
             "{summary}, but the cluster also has other writes\n\
              help: to get only the file's data, stop all other clients, and {RESTORE_HELP}"
@@ -161,6 +163,16 @@ fn write_from(writer: &mut Writer, import: &Import, next: Session) -> Result<usi
 
     progress.clear();
     Ok(total_count - skipped_count)
+}
+
+fn read_last_seq(reader: &mut PageReader, client: ClientId) -> Result<u64, Failure> {
+    let mut request =
+        IdempotentRequest::new(Request::LastSeq { client }, |answer| matches!(answer, Answer::LastSeq(_)));
+
+    match reader.run(&mut request)?.end {
+        Answer::LastSeq(seq) => Ok(seq),
+        other => Err(Failure::Failed(format!("expected the number of a write, got {other}"))),
+    }
 }
 
 fn read_lengths(reader: &mut PageReader) -> Result<ListLengths, Failure> {

@@ -185,7 +185,7 @@ impl Writer {
     /// Returns the sequence number that the store expects next in a session, or `None` if the session has expired.
     ///
     /// It sends an append whose number is far too high. The store rejects it, and names the expected number.
-    pub fn query_next_seq(&mut self, client: ClientId) -> Result<Option<u64>, Failure> {
+    fn query_next_seq(&mut self, client: ClientId) -> Result<Option<u64>, Failure> {
         let session = Session { client, seq: MAX_NUMBER };
         let empty_append = Change::Append("".into()).request(Some(session));
         let mut request = IdempotentRequest::new(empty_append, is_session_error);

@@ -91,7 +91,7 @@ pub fn session(last_applied: Index, nonce: u64) -> Answer {
     Answer::Session(ClientId { born: last_applied, nonce })
 }
 
-/// Answers `log`, `get` or `keys`. A long result is split into *pages*, which the client requests one by one. A page
+/// Answers a read, such as `log` or `get`. A long result is split into *pages*, which the client requests one by one. A page
 /// has a line for each item, and a last line that says where the next page starts.
 ///
 /// `since_contact` is the time since the last contact with a leader or, on a leader, with a majority.
@@ -125,6 +125,11 @@ pub fn page(request: &Request, store: &KvStore, since_contact: Option<Duration>)
             let lines = page.keys.into_iter().map(|(key, values)| Answer::Key { key, values });
             let end = Answer::EndOfKeys { next: page.next, freshness };
             Box::new(lines.chain([end]))
+        }
+
+        Request::LastSeq { client } => {
+            let state = store.session_states().get(client);
+            single_line(Answer::LastSeq(state.map_or(0, |state| state.last_seq)))
         }
 
         _ => single_line(Answer::error(ErrorCode::BadRequest, "not a read")),

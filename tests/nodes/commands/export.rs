@@ -100,6 +100,10 @@ fn repeated_import_does_not_pretend_to_undo_a_put() {
     let cluster = TestCluster::start(1);
     assert_success(&import(&cluster, &file), "imported 0 strings and 1 key\n");
 
+    let next_entry = cluster.next_entry_id(1);
+    assert!(import(&cluster, &file).status.success());
+    assert_eq!(cluster.next_entry_id(1), next_entry, "the repeated import has added an entry");
+
     client(&cluster, &["put", "é", "dog"]);
     assert_failure(
         &import(&cluster, &file),
@@ -125,8 +129,29 @@ fn import_refuses_a_bad_file_and_a_cluster_with_data() {
     cluster.append("SET 5");
     assert_failure(&import(&cluster, &file), 1, &["has the strings of the demo", "\nhelp: start a cluster"]);
     client(&cluster, &["put", "a", "--"]);
+    let next_entry = cluster.next_entry_id(1);
     assert_failure(&import(&cluster, &file), 1, &["has other data; nothing was imported\nhelp: "]);
+    assert_eq!(cluster.next_entry_id(1), next_entry, "the refused import has added an entry");
     assert_eq!(data_lines(&client(&cluster, &["export"])), "string \"SET 5\"\nkey \"a\"\n");
+}
+
+#[test]
+fn import_fails_if_another_import_has_replaced_a_value() {
+    let mut is_empty = true;
+    let leader = MockNode::with_status(LEADER_STATUS, move |request| match request {
+        "keys" if is_empty => reply_line("end-of-keys applied=1 heard=0.001"),
+        "keys" => reply_line("key \"é\" values=1\nend-of-keys applied=3 heard=0.001"),
+        "get \"é\"" => reply_line("value \"dog\"\nend-of-values next=2 total=1 changed=3@1 applied=3 heard=0.001"),
+        _ => {
+            is_empty = false;
+            reply_line("ok 2@1")
+        }
+    });
+    let dir = TempDir::new();
+    let file = write_file(&dir, "key \"é\"\nvalue \"cat\"\n");
+
+    let output = run_client(&[&leader.address], &["import", file.to_str().unwrap()]);
+    assert_failure(&output, 1, &["imported 0 strings and 1 key, but the cluster also has other writes\nhelp: "]);
 }
 
 #[test]
