@@ -52,6 +52,7 @@ const EXIT_MAY_BE_INCOMPLETE: u8 = 3;
 /// How often the keys are read again, if one has changed during the read.
 const MAX_REREADS: usize = 3;
 const MOUNT_HINT: &str = "See \"A backup of directories\" in client/docs/backup.md";
+const SAVE_HINT: &str = "To save a backup, redirect the output: client export > FILE";
 
 fn choose_action(arguments: &Arguments) -> Action {
     if arguments.positional.is_empty() { Action::WithCluster(run) } else { Action::Standalone(run) }
@@ -115,6 +116,11 @@ fn read_directories(names: &[String], progress: &ProgressLine) -> Result<Export,
 
     result.map_err(|error| {
         Failure::Failed(match error {
+            ReadError::Io { path, error } if roots.contains(&path) && !path.is_dir() => format!(
+                "cannot read the directory {}: {}\nhelp: the arguments are data directories. {SAVE_HINT}",
+                path.display(),
+                explain_file_error_with_hint(&error, MOUNT_HINT)
+            ),
             ReadError::Io { path, error } => format!(
                 "cannot read {}: {}\nhelp: to export the rest, name only the directories that can be read",
                 path.display(),

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io::Read;
+use std::path::Path;
 use std::sync::Arc;
 
 use raft_lab::export::{Import, ParseError};
@@ -24,6 +26,7 @@ use crate::terminal::container::explain_file_error_with_hint;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, print_line};
 use crate::terminal::runner::Runner;
+use crate::terminal::shell::quote_word;
 
 pub const COMMAND: Command = Command {
     usage: "import [OPTIONS] FILE",
@@ -49,6 +52,8 @@ client/docs/backup.md has the steps, also for Docker.
     action: Action::Dynamic(choose_action),
 };
 
+/// A pipe can be endless. A regular file has no limit, so that every export can be imported.
+const MAX_STREAM_GIB: u64 = 2;
 const RESTORE_HELP: &str = "follow \"Restore\" in client/docs/backup.md";
 
 /// The length of each key's list, including [`LOG_KEY`] if there are strings.
@@ -103,7 +108,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 }
 
 fn describe_contents(import: &Import) -> String {
-    format_counts(import.strings.len(), import.lists.len())
+    format_counts(import.strings.count(), import.lists.len())
 }
 
 fn read_file(arguments: &Arguments) -> Result<Import, Failure> {
@@ -113,15 +118,35 @@ fn read_file(arguments: &Arguments) -> Result<Import, Failure> {
     };
 
     if path == "-" {
-        return Import::parse(stdio::stdin()).map_err(|error| file_error("standard input", error));
+        return read_stream("standard input", stdio::stdin());
     }
+    if Path::new(path).is_dir() {
+        let command = format!("client export {} > FILE", quote_word(path));
+        return Err(Failure::Failed(format!(
+            "{path} is a directory; nothing was imported\nhelp: turn data directories into a file first: {command}"
+        )));
+    }
+
     match File::open(path) {
-        Ok(file) => Import::parse(file).map_err(|error| file_error(path, error)),
+        Ok(file) if Path::new(path).is_file() => Import::parse(file).map_err(|error| file_error(path, error)),
+        Ok(pipe) => read_stream(path, pipe),
         Err(error) => {
             let hint = "To pass your file in bash or zsh: docker exec -i lab client import - < FILE";
             Err(Failure::Failed(format!("cannot read {path}: {}", explain_file_error_with_hint(&error, hint))))
         }
     }
+}
+
+fn read_stream(name: &str, stream: impl Read) -> Result<Import, Failure> {
+    let mut limited = stream.take(MAX_STREAM_GIB << 30);
+    let result = Import::parse(&mut limited);
+
+    if limited.limit() == 0 {
+        return Err(Failure::Failed(format!(
+            "{name} has more than {MAX_STREAM_GIB} GiB; nothing was imported\nhelp: give a larger file by its name"
+        )));
+    }
+    result.map_err(|error| file_error(name, error))
 }
 
 fn file_error(name: &str, error: ParseError) -> Failure {
@@ -188,8 +213,8 @@ fn read_lengths(reader: &mut PageReader) -> Result<ListLengths, Failure> {
 fn lengths_in(import: &Import) -> ListLengths {
     let mut lengths: ListLengths =
         import.lists.iter().map(|(key, values)| (key.clone(), values.len() as u64)).collect();
-    if !import.strings.is_empty() {
-        lengths.insert(LOG_KEY.into(), import.strings.len() as u64);
+    if import.strings.count() > 0 {
+        lengths.insert(LOG_KEY.into(), import.strings.count() as u64);
     }
     lengths
 }

@@ -36,6 +36,8 @@ pub(super) fn unknown_command_message(commands: &[&Command], word: &str, next_wo
         "read" => "get",
         "push" | "post" => "append",
         "cut" => "fault",
+        "backup" | "dump" => "export",
+        "restore" | "load" => "import",
         _ => word,
     };
     let command_names = commands.iter().map(|command| command.name());
@@ -73,6 +75,10 @@ pub(super) fn unknown_flag_message(command: Option<&Command>, word: &str) -> Str
         let suggestion = suggest_flag(flag, GLOBAL_FLAGS.to_vec());
         return format!("unknown option {flag:?} before the command; {suggestion}");
     };
+
+    if command.name() == "export" && matches!(option_name(word), Some("out" | "output" | "file")) {
+        return format!("unknown option {flag:?} for export; redirect its output instead: client export > FILE");
+    }
 
     // Compare the name alone, whatever dashes the user has typed.
     let with_hyphens = option_name(word).map(|name| format!("--{name}"));

@@ -3,7 +3,8 @@
 //! The user may have edited the file, so the parser ignores blank lines, indentation and comments. It also ignores the
 //! fields that a snapshot has in these lines, so that they can be pasted from one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, TryReserveError, VecDeque};
+use std::fmt::Display;
 use std::io::{BufRead, Read};
 use std::sync::Arc;
 
@@ -23,8 +24,40 @@ const FNV_PRIME: u64 = 0x100_0000_01b3;
 /// The data of a valid and complete file.
 #[derive(Debug, Default, PartialEq)]
 pub struct Import {
-    pub strings: Vec<Arc<str>>,
+    pub strings: Strings,
     pub lists: BTreeMap<Arc<str>, Vec<Arc<str>>>,
+}
+
+/// The strings of a file. Only memory limits their number. They share one buffer, because its growth can fail with an
+/// error, whereas a failed allocation for a single string would abort the program.
+#[derive(Debug, Default, PartialEq)]
+pub struct Strings {
+    buffer: String,
+    lengths: Vec<u32>,
+}
+
+impl Strings {
+    fn try_push(&mut self, text: &str) -> Result<(), TryReserveError> {
+        self.buffer.try_reserve(text.len())?;
+        self.lengths.try_reserve(1)?;
+
+        self.buffer.push_str(text);
+        self.lengths.push(text.len() as u32);
+        Ok(())
+    }
+
+    pub fn count(&self) -> usize {
+        self.lengths.len()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &str> {
+        let mut rest = self.buffer.as_str();
+        self.lengths.iter().map(move |length| {
+            let (text, later) = rest.split_at(*length as usize);
+            rest = later;
+            text
+        })
+    }
 }
 
 #[derive(Debug, PartialEq)]
@@ -42,7 +75,7 @@ impl Import {
     /// Reads UTF-8, or UTF-16 with a byte order mark.
     pub fn parse(input: impl Read) -> Result<Import, ParseError> {
         let mut input = in_utf8(input);
-        let mut parser = Parser::default();
+        let mut parser = Parser::new();
 
         let mut line = Vec::new();
         for number in 1.. {
@@ -62,6 +95,7 @@ impl Import {
                 Err(_) if is_unfinished && parser.stage == Stage::Data => return Err(ParseError::Truncated),
                 Err(TextError(problem)) => return Err(ParseError::Line { number, problem }),
             }
+            parser.check_lists()?;
         }
 
         parser.finish()
@@ -69,7 +103,7 @@ impl Import {
 
     /// Returns the writes that import the data, in order.
     pub fn changes(&self) -> impl Iterator<Item = Change> {
-        let appends = self.strings.iter().cloned().map(Change::Append);
+        let appends = self.strings.iter().map(|text| Change::Append(text.into()));
         appends.chain(self.lists.iter().flat_map(|(key, values)| list_changes(key, values)))
     }
 
@@ -121,29 +155,41 @@ fn list_changes(key: &Arc<str>, values: &[Arc<str>]) -> Vec<Change> {
     changes
 }
 
-#[derive(Default, PartialEq)]
+#[derive(PartialEq)]
 enum Stage {
-    #[default]
     BeforeHeader,
     Data,
     AfterEnd,
 }
 
-#[derive(Default)]
 struct Parser {
     stage: Stage,
-    strings: Vec<Arc<str>>,
-    /// In the order of the file.
-    lists: Vec<List>,
+    /// Has the lists that are checked, as `store` does.
+    import: Import,
+    store: TrialStore,
+    /// The list that further values join. Until the next check, the list before it may be here too.
+    unchecked_lists: VecDeque<List>,
 }
 
 struct List {
     line_number: usize,
     key: Arc<str>,
     values: Vec<Arc<str>>,
+    bytes: usize,
+}
+
+impl List {
+    fn error(&self, problem: impl Display) -> ParseError {
+        ParseError::Line { number: self.line_number, problem: format!("the key {} {problem}", quote(&self.key)) }
+    }
 }
 
 impl Parser {
+    fn new() -> Parser {
+        let import = Import::default();
+        Parser { stage: Stage::BeforeHeader, import, store: TrialStore::new(), unchecked_lists: VecDeque::new() }
+    }
+
     fn add_line(&mut self, line_number: usize, bytes: &[u8]) -> Result<(), TextError> {
         let Ok(line) = str::from_utf8(bytes) else { return Err(TextError("expected UTF-8".to_string())) };
         // Some Windows programs start a file with a byte order mark.
@@ -180,8 +226,14 @@ impl Parser {
     fn read_item(&mut self, line_number: usize, line: &str) -> Result<(), TextError> {
         let mut tokens = Tokens::new(line);
         match tokens.take_kind() {
-            "string" => self.strings.push(read_string(&mut tokens)?),
-            "key" => self.lists.push(List { line_number, key: read_list_key(&mut tokens)?, values: Vec::new() }),
+            "string" => {
+                let result = self.import.strings.try_push(&read_string(&mut tokens)?);
+                result.map_err(|_| TextError("the strings do not fit in memory".to_string()))?;
+            }
+            "key" => {
+                let key = read_list_key(&mut tokens)?;
+                self.unchecked_lists.push_back(List { line_number, key, values: Vec::new(), bytes: 0 });
+            }
             "value" => self.read_value(&mut tokens)?,
             "encoding" => check_encoding(&mut tokens)?,
             "end" => self.stage = Stage::AfterEnd,
@@ -192,41 +244,46 @@ impl Parser {
     }
 
     fn read_value(&mut self, tokens: &mut Tokens) -> Result<(), TextError> {
-        let Some(list) = self.lists.last_mut() else { return Err(tokens.error("a value needs a `key` line above it")) };
+        let Some(list) = self.unchecked_lists.back_mut() else {
+            return Err(tokens.error("a value needs a `key` line above it"));
+        };
 
         // An entry must have room for the key and the value.
         let value = read_text(tokens, "the value", MAX_TEXT_BYTES - list.key.len())?;
+        list.bytes += value.len();
         list.values.push(value);
+        Ok(())
+    }
+
+    /// Checks a list as soon as it is complete or too long, so that the lists never take more memory than in a node.
+    fn check_lists(&mut self) -> Result<(), ParseError> {
+        let is_complete = self.unchecked_lists.len() > 1 || self.stage == Stage::AfterEnd;
+        let is_due =
+            |list: &mut List| is_complete || list.values.len() > MAX_LIST_VALUES || list.bytes > MAX_LIST_BYTES;
+        let Some(list) = self.unchecked_lists.pop_front_if(is_due) else { return Ok(()) };
+
+        if self.import.lists.contains_key(&list.key) {
+            return Err(list.error("appears twice"));
+        }
+
+        let fits = self.store.put(&list.key, &list.values);
+        if !fits {
+            return Err(list.error(format_args!(
+                "exceeds a limit: {MAX_LIST_VALUES} values and {MAX_LIST_BYTES} bytes per list, {MAX_KEYS} keys, or \
+                 {MAX_STORE_BYTES} bytes in all lists"
+            )));
+        }
+
+        self.import.lists.insert(list.key, list.values);
         Ok(())
     }
 
     fn finish(self) -> Result<Import, ParseError> {
         match self.stage {
-            Stage::BeforeHeader => return Err(ParseError::Empty),
-            Stage::Data => return Err(ParseError::Truncated),
-            Stage::AfterEnd => {}
+            Stage::BeforeHeader => Err(ParseError::Empty),
+            Stage::Data => Err(ParseError::Truncated),
+            Stage::AfterEnd => Ok(self.import),
         }
-
-        let mut store = TrialStore::new();
-        let mut lists = BTreeMap::new();
-        for List { line_number, key, values } in self.lists {
-            if lists.contains_key(&key) {
-                let problem = format!("the key {} appears twice", quote(&key));
-                return Err(ParseError::Line { number: line_number, problem });
-            }
-
-            let fits = store.put(&key, &values);
-            if !fits {
-                let problem = format!(
-                    "the key {} exceeds a limit: {MAX_LIST_VALUES} values and {MAX_LIST_BYTES} bytes per list, \
-                     {MAX_KEYS} keys, or {MAX_STORE_BYTES} bytes in all lists",
-                    quote(&key)
-                );
-                return Err(ParseError::Line { number: line_number, problem });
-            }
-            lists.insert(key, values);
-        }
-        Ok(Import { strings: self.strings, lists })
     }
 }
 

@@ -547,7 +547,7 @@ fn sample_file() -> String {
 fn file_survives_editors() {
     let text = sample_file();
     let expected = Import::parse(text.as_bytes()).unwrap();
-    assert_eq!(expected.strings, ["猫 # \"x\"\r\n".into()]);
+    assert_eq!(Vec::from_iter(expected.strings.iter()), ["猫 # \"x\"\r\n"]);
     assert_eq!(expected.lists["a b"], ["".into(), "end".into()]);
 
     let notepad = format!("\u{feff}{}", text.trim_end().replace('\n', "\r\n"));

@@ -155,6 +155,49 @@ fn import_fails_if_another_import_has_replaced_a_value() {
 }
 
 #[test]
+fn usual_slips_lead_to_the_right_command() {
+    let dir = TempDir::new();
+    let file = write_file(&dir, "");
+    let redirect =
+        "\nhelp: the arguments are data directories. To save a backup, redirect the output: client export > FILE";
+
+    for (arguments, exit_code, advice) in [
+        (&["export", "no such backup.txt"][..], 1, redirect),
+        (&["export", file.to_str().unwrap()], 1, redirect),
+        (&["export", "-"], 1, redirect),
+        (&["export", "-o", "backup.txt"], 1, redirect),
+        (&["export", "--output=backup.txt"], 2, "client export > FILE"),
+        (&["import", "."], 1, "\nhelp: turn data directories into a file first: client export . > FILE"),
+        (&["backup"], 2, "did you mean export?"),
+        (&["dump"], 2, "did you mean export?"),
+        (&["restore"], 2, "did you mean import?"),
+    ] {
+        assert_failure(&run_client(&[&unused_address()], arguments), exit_code, &[advice]);
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")] // ulimit -v
+fn endless_file_is_refused() {
+    use crate::common::{binary_path, clean_command};
+
+    let long_text = "é".repeat(10_000);
+    for (lines, problem) in [
+        ("yes 'value \"x\"'".to_string(), "line 2: the key \"a\" exceeds a limit"),
+        (format!("yes 'value \"{long_text}\"'"), "line 2: the key \"a\" exceeds a limit"),
+        ("yes 'key \"a\"'".to_string(), "line 3: the key \"a\" appears twice"),
+        (format!("yes 'string \"{long_text}\"'"), "the strings do not fit in memory"),
+    ] {
+        let input = format!("printf 'raft-lab export 1\\nkey \"a\"\\n'; {lines}");
+        let script =
+            format!("({input}) 2> /dev/null | (ulimit -c 0 && ulimit -v 65536 && exec \"$0\" import --check -)");
+
+        let output = clean_command("sh").args(["-c", &script, &binary_path("client")]).output().unwrap();
+        assert_failure(&output, 1, &[problem]);
+    }
+}
+
+#[test]
 fn check_needs_no_cluster() {
     let dir = TempDir::new();
     let file = write_file(&dir, "string \"é\"\n");
@@ -176,7 +219,7 @@ fn exit_code_tells_a_whole_export_from_a_doubtful_or_failed_one() {
     let cut_off = client_command(&[], &arguments).stdout(closed_pipe()).output().unwrap();
     assert_failure(&cut_off, 1, &["cannot write the export"]);
     let with_missing_dir = client(&cluster, &[arguments[0], arguments[1], "no such dir"]);
-    assert_failure(&with_missing_dir, 1, &["cannot read no such dir: ", "\nhelp: "]);
+    assert_failure(&with_missing_dir, 1, &["cannot read the directory no such dir: ", "\nhelp: "]);
     assert!(with_missing_dir.stdout.is_empty());
 
     let wal = fs::read_to_string(data_dir.join("wal.1")).unwrap();
