@@ -51,7 +51,7 @@ client/docs/backup.md and client/docs/data.md have the steps, also for Docker.
 const EXIT_MAY_BE_INCOMPLETE: u8 = 3;
 /// How often the keys are read again, if one has changed during the read.
 const MAX_REREADS: usize = 3;
-const MOUNT_HINT: &str = "See \"A backup of directories\" in client/docs/backup.md";
+const MOUNT_HINT: &str = "To read the nodes' directories, see \"A backup of directories\" in client/docs/backup.md";
 const SAVE_HINT: &str = "To save a backup, redirect the output: client export > FILE";
 
 fn choose_action(arguments: &Arguments) -> Action {

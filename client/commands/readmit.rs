@@ -28,7 +28,7 @@ pub const COMMAND: Command = Command {
     summary: "Accept a node again after it has lost its disk",
     help: "Accept node N again after it has lost its data directory. Such a node has
 forgotten its votes and entries, so the other nodes ignore it and log an ERROR.
-Before you empty a directory, see \"A lost disk\" in client/docs/data.md.
+Before you reset a directory, see \"A lost disk\" in client/docs/data.md.
 Start the node with an empty directory, never with a backup or a copy. Then run:
 
   client readmit 3

@@ -366,7 +366,7 @@ fn corrupt_snapshot_is_rejected_and_not_modified() {
         fs::write(&path, &damaged).unwrap();
         let error = dir.open().unwrap_err().to_string();
         assert!(error.contains("snapshot.2: ") && error.contains("line "), "byte {offset}: {error}");
-        assert!(error.contains("Keep its files"), "byte {offset}: {error}");
+        assert!(error.contains("follow \"A lost disk\""), "byte {offset}: {error}");
         assert_eq!(fs::read(&path).unwrap(), damaged);
     }
     fs::write(&path, &original).unwrap();

@@ -31,8 +31,8 @@ impl fmt::Display for DiskError {
 impl std::error::Error for DiskError {}
 
 /// The advice for corrupt data. The repair depends on the state of the other nodes, which this node cannot see.
-const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start. Keep its files, and do not replace \
-                              them with a backup; see \"A lost disk\" in client/docs/data.md";
+const HELP_DATA_LOST: &str = "this node has lost synced data and cannot start: follow \"A lost disk\" in \
+                              client/docs/data.md, and never replace its files with a backup";
 
 const HELP_OTHER_VERSION: &str = "another version wrote this file; run that version. No data was lost or changed";
 

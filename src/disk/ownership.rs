@@ -52,14 +52,14 @@ impl CheckError {
         };
         let message = format!("the file was {how} while the node was running");
 
-        // The lock file holds no data, so a restart is enough if only that file is gone.
+        // The lock file holds no data. It is also the first file that the node misses if the directory has moved.
         let is_lock_file_gone = change == FileChange::DeletedOrMoved && path.ends_with(LOCK_FILE);
         let advice = if is_lock_file_gone {
-            "if nothing else was deleted or moved, start the node again; otherwise see"
+            "start the node again if only this file is gone, or after you undo a move within one file system; otherwise"
         } else {
-            "stop the nodes before you delete, move or restore their data. See"
+            "do not start the node with these files, but"
         };
-        let help = format!("{advice} \"Files that change while a node runs\" in client/docs/data.md");
+        let help = format!("{advice} follow \"A lost disk\" in client/docs/data.md");
 
         CheckError::Lost(DiskError::new(path, message, help))
     }

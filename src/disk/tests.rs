@@ -345,8 +345,8 @@ fn invalid_log_file_is_rejected() {
     let crc_error = format!("wal.1: line 2, byte {}: the checksum does not match", ends[0]);
     let file = |name: &'static str, bytes: &[u8]| (name, bytes.to_vec());
     for ((name, bytes), error, help) in [
-        (file("wal.1", diary.as_bytes()), "wal.1: line 1, byte 0", "Keep its files"),
-        (file("wal.1", &damaged), &crc_error, "Keep its files"),
+        (file("wal.1", diary.as_bytes()), "wal.1: line 1, byte 0", "follow \"A lost disk\""),
+        (file("wal.1", &damaged), &crc_error, "follow \"A lost disk\""),
         // Ignoring this file would create a new disk next to the old log.
         (file("wal", b"log"), "wal", "rename it to wal.1"),
     ] {

@@ -45,7 +45,7 @@ mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::event::advice::{LOST_MAJORITY_HELP, lost_disk_help};
+use crate::event::advice::{REBUILD_HELP, lost_disk_help};
 use crate::types::message::{Body, Message};
 use crate::types::{DiskId, Distrust, Hello, Identity, NodeId, Term, majority};
 pub use registry::Registrations;
@@ -233,13 +233,20 @@ impl Trust {
         if is_pending || is_unaware { Some(Distrust::BeingReadmitted) } else { None }
     }
 
+    /// Only a simulated node has no directory. Its errors name no repair: the link to a story must keep its output.
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.data_dir.is_none()
+    }
+
     /// Returns the error message to log about the untrusted sender `from`.
     fn untrusted_error(&self, from: &Hello, reason: Distrust) -> String {
         if reason == Distrust::OtherCluster {
-            let error = match self.data_dir {
-                Some(_) => from.cluster_mismatch(&self.hello()),
-                // Only a simulated node has no directory. It keeps an older text, so that saved runs do not change.
-                None => from.mismatch_with(&self.hello(), "start each node with its own data directory, or"),
+            let error = if self.is_simulated() {
+                let help = "start each node with its own data directory, or see \"Data of two clusters\" in \
+                            client/docs/data.md";
+                from.mismatch_with(&self.hello(), help)
+            } else {
+                from.cluster_mismatch(&self.hello())
             };
             // The two cluster ids differ, so there always is a message.
             return error.unwrap_or_default();
@@ -248,7 +255,7 @@ impl Trust {
         let node = from.node;
         let prefix = format!("{node} connected with unknown disk {}", from.disk.id);
         if !self.has_trusted_majority() {
-            return format!("{prefix}: ignored; a majority has lost its disks; help: {LOST_MAJORITY_HELP}");
+            return format!("{prefix}: ignored; a majority has lost its disks; help: {REBUILD_HELP}");
         }
 
         let help = lost_disk_help(node);
@@ -259,7 +266,7 @@ impl Trust {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::event::advice::TWO_CLUSTERS_HELP;
+    use crate::event::advice::REBUILD_HELP;
     use crate::raft::rules::Paper;
     use crate::types::{ClusterId, Command, Disk, DiskRegistration, Entry, EntryId};
 
@@ -309,7 +316,7 @@ mod tests {
 
         trust.data_dir = Some("/data".to_owned());
         let on_real_node = trust.untrusted_error(&stranger, Distrust::OtherCluster);
-        assert!(on_real_node.ends_with(TWO_CLUSTERS_HELP), "{on_real_node}");
+        assert!(on_real_node.ends_with(REBUILD_HELP), "{on_real_node}");
     }
 
     /// Returns a hello of node_2 with a disk that is not the registered one.

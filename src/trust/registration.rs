@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::{Readmission, Registrations, Trust};
-use crate::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP};
+use crate::event::advice::REBUILD_HELP;
 use crate::types::{ClusterId, Command, Disk, DiskId, DiskRegistration, Distrust, Identity, Index, NodeId, Term};
 
 // What a leader appends.
@@ -53,7 +53,7 @@ impl Trust {
         // Any node gives this answer, because without a majority there may be no leader to ask.
         if !self.has_trusted_majority() {
             return Readmission::Reject(format!(
-                "cannot readmit {node}: a majority has lost its disks; help: {LOST_MAJORITY_HELP}"
+                "cannot readmit {node}: a majority has lost its disks; help: {REBUILD_HELP}"
             ));
         }
         if !is_leader {
@@ -71,9 +71,9 @@ impl Trust {
         let Some(hello) = self.untrusted_hellos.get(&node) else { return Readmission::NothingToReadmit };
         match self.check_hello(hello, log) {
             Ok(()) => Readmission::NothingToReadmit,
-            Err(Distrust::OtherCluster) => Readmission::Reject(format!(
-                "{node} has the data directory of another cluster; help: {TWO_CLUSTERS_HELP}"
-            )),
+            Err(Distrust::OtherCluster) => {
+                Readmission::Reject(format!("{node} has the data directory of another cluster; help: {REBUILD_HELP}"))
+            }
             Err(_) => Readmission::Accept(hello.disk.id),
         }
     }

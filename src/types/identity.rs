@@ -128,11 +128,11 @@ pub struct Hello {
 impl Hello {
     /// Returns an error message if the sender of this hello belongs to a different cluster than `local`, the receiver.
     pub fn cluster_mismatch(&self, local: &Hello) -> Option<String> {
-        self.mismatch_with(local, "delete no data, and")
+        self.mismatch_with(local, "delete no data, and follow \"Rebuild the cluster\" in client/docs/data.md")
     }
 
-    /// Like [`Hello::cluster_mismatch`], with `advice` before the reference to the manual.
-    pub(crate) fn mismatch_with(&self, local: &Hello, advice: &str) -> Option<String> {
+    /// Like [`Hello::cluster_mismatch`], with another `help`.
+    pub(crate) fn mismatch_with(&self, local: &Hello, help: &str) -> Option<String> {
         let (Some(theirs), Some(ours)) = (self.cluster, local.cluster) else {
             // An unknown id is not a mismatch.
             return None;
@@ -142,8 +142,7 @@ impl Hello {
         }
 
         Some(format!(
-            "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: {advice} see \
-             \"Data of two clusters\" in client/docs/data.md",
+            "{} has data of cluster {theirs}, but {} belongs to cluster {ours}; help: {help}",
             self.node, local.node
         ))
     }

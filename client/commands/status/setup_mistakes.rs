@@ -77,8 +77,8 @@ fn describe_cluster_id_mismatch(nodes: &[PolledNode]) -> Option<String> {
     let ids = describe_cluster_ids(nodes, |polled| polled.node.to_string())?;
     Some(format!(
         "These nodes are not one cluster: the cluster ID is {ids}. Either side may hold the only copy of its strings, \
-         so delete no data directory; help: check the addresses in CLUSTER or --cluster. If they are right, see \
-         \"Data of two clusters\" in client/docs/data.md"
+         so delete no data directory; help: correct the addresses in CLUSTER or --cluster or, if they are right, \
+         follow \"Rebuild the cluster\" in client/docs/data.md"
     ))
 }
 

@@ -12,7 +12,7 @@
 //! node_1:missing-entry   In node_1's own status: its log has a problem. So does `conflicting-log`.
 //! ```
 
-use raft_lab::event::advice::{LOST_MAJORITY_HELP, TWO_CLUSTERS_HELP};
+use raft_lab::event::advice::{MISSING_ENTRY_HELP, REBUILD_HELP, lost_disk_help};
 use raft_lab::types::{Distrust, EntryId, NodeId, majority};
 use raft_lab::wire::client::NodeStatus;
 
@@ -100,13 +100,12 @@ fn describe_log_problems(statuses: &[&NodeStatus]) -> String {
         let node = status.node;
         if status.has_conflicting_log() {
             lines += &format!(
-                "{node} has a log that conflicts with the leader's, and accepts no entries; do not delete its data: \
-                 see \"A conflicting log\" in client/docs/data.md\n"
+                "{node} has a log that conflicts with the leader's, and accepts no entries; help: {REBUILD_HELP}\n"
             );
         } else if status.has_missing_entry() {
             lines += &format!(
-                "{node} is missing a committed entry, and starts no election until it has it; help: see \
-                 \"A missing entry\" in client/docs/data.md\n"
+                "{node} is missing a committed entry, and starts no election until it has it; help: \
+                 {MISSING_ENTRY_HELP}\n"
             );
         }
     }
@@ -131,9 +130,9 @@ fn describe_untrusted_node(
     let warning = |problem: &str, help: &str| format!("{node} {problem} and is not trusted; help: {help}\n");
 
     match untrusted.reason {
-        Some(Distrust::OtherDisk) if has_intact_majority => warning("has a new disk", &new_disk_help(node)),
-        Some(Distrust::OtherDisk) => warning("has a new disk (no majority has kept its data)", LOST_MAJORITY_HELP),
-        Some(Distrust::OtherCluster) => warning("has the disk of another cluster", TWO_CLUSTERS_HELP),
+        Some(Distrust::OtherDisk) if has_intact_majority => warning("has a new disk", &lost_disk_help(node)),
+        Some(Distrust::OtherDisk) => warning("has a new disk (no majority has kept its data)", REBUILD_HELP),
+        Some(Distrust::OtherCluster) => warning("has the disk of another cluster", REBUILD_HELP),
         Some(Distrust::BeingReadmitted) => warning("is being readmitted", "wait until the leader has committed that"),
         Some(Distrust::Unregistered) => describe_unregistered_node(options, node, statuses),
         _ => {
@@ -141,14 +140,6 @@ fn describe_untrusted_node(
             warning(&problem, "use a client of the same version as the node")
         }
     }
-}
-
-/// The other nodes would trust a backup or an older directory, although it lacks the newer votes and entries.
-fn new_disk_help(node: NodeId) -> String {
-    format!(
-        "if the last directory that worked for {node} is unchanged, restart {node} with it. Never use a backup or an \
-         older directory. See \"A lost disk\" in client/docs/data.md"
-    )
 }
 
 /// Returns the line for a node whose disk the log has not registered yet. Unlike the other reasons, this is no loss

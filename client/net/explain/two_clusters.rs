@@ -16,7 +16,8 @@ use crate::net::connection::Connection;
 
 pub const NOT_ONE_CLUSTER: &str = "the nodes at these addresses are not one cluster";
 pub const HELP: &str = "help: the client uses only the cluster that a majority of the addresses belongs to. Correct \
-                        CLUSTER or --cluster. If the list is right, see \"Data of two clusters\" in client/docs/data.md";
+                        CLUSTER or --cluster. If the list is right, follow \"Rebuild the cluster\" in \
+                        client/docs/data.md";
 
 pub fn describe_endpoints(route: &Route<Connection>) -> Vec<String> {
     let mut findings = Vec::new();

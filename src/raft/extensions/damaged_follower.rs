@@ -39,9 +39,13 @@ impl Raft {
 
         // The rejection is newer, so the entry is lost. Reset both `match_index` and `acknowledged_index`.
         progress.reset_match();
+        let advice = if self.trust.is_simulated() {
+            "do not trust that disk"
+        } else {
+            "help: to replace that disk, follow \"A lost disk\" in client/docs/data.md"
+        };
         self.report_error(format!(
-            "{follower} acknowledged {prev} but no longer has it: its disk lost synced data. Sending it again; do not \
-             trust that disk"
+            "{follower} acknowledged {prev} but no longer has it: its disk lost synced data. Sending it again; {advice}"
         ));
         true
     }

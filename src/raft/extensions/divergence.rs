@@ -15,6 +15,7 @@
 //! `compares_checksums` is always true on a real node. Tests and puzzles turn it off to get closer to the paper: only
 //! the ids of entries are then compared, and a refused request gets no reply.
 
+use crate::event::advice::REBUILD_HELP;
 use crate::raft::ready::AppendEntries;
 use crate::raft::state::Raft;
 use crate::types::checksum::chain_entry;
@@ -139,9 +140,14 @@ impl Raft {
     pub(super) fn refuse_log(&mut self, leader: NodeId, index: Index, description: String) {
         // Report only the start of a divergence.
         if self.diverged_at.is_none() {
+            let advice = if self.trust.is_simulated() {
+                ". Do not delete its data; see \"A conflicting log\" in client/docs/data.md".to_string()
+            } else {
+                format!("; help: {REBUILD_HELP}")
+            };
             self.report_error(format!(
                 "leader {leader} has a conflicting log: {description}. This node keeps its data and accepts no \
-                 entries. Do not delete its data; see \"A conflicting log\" in client/docs/data.md"
+                 entries{advice}"
             ));
         }
         self.diverged_at = Some(index);

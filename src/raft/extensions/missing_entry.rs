@@ -16,6 +16,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::event::advice::{MISSING_ENTRY_HELP, REBUILD_HELP};
 use crate::event::notice::Notice;
 use crate::event::{EventKind, Reason};
 use crate::raft::state::{MissingEntry, Raft, SavedCommit, State};
@@ -127,7 +128,7 @@ impl Raft {
         self.saved_commit = SavedCommit::Unknown;
 
         let notice = Notice::EntryLost { id };
-        self.report_error(format!("{notice}{reason}. This node continues without it"));
+        self.report_error(format!("{notice}{reason}. This node continues without it; help: {REBUILD_HELP}"));
     }
 
     fn report_missing(&mut self, id: EntryId) {
@@ -136,8 +137,7 @@ impl Raft {
         let peers = names.join(", ");
 
         self.report_error(format!(
-            "{notice}. Until it has the entry, it starts no election and waits for {peers}; help: start all nodes, \
-             unless you have just restored a backup. See \"A missing entry\" in client/docs/data.md"
+            "{notice}. Until it has the entry, it starts no election and waits for {peers}; help: {MISSING_ENTRY_HELP}"
         ));
     }
 

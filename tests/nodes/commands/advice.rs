@@ -52,6 +52,6 @@ fn status_advises_no_deletion_for_the_disk_of_another_cluster() {
     let node = MockNode::with_status(&status, |_| reply_line("end-of-faults"));
 
     let output = run_client(&[&node.address], &["status"]);
-    let warning = "node_2 has the disk of another cluster and is not trusted; help: delete no data, and see";
+    let warning = "node_2 has the disk of another cluster and is not trusted; help: delete no data, and follow";
     assert!(utf8(&output.stdout).contains(warning), "{output:?}");
 }

@@ -50,7 +50,7 @@ fn restart_recovers_everything_if_only_the_lock_is_deleted() {
     let log_before = cluster.wait_for_equal_logs();
     fs::remove_file(cluster.data_dir(1).join("lock")).unwrap();
     let error = wait_for_error_exit(&mut cluster, 1);
-    assert!(error.contains("help: if nothing else was deleted or moved, start the node again"), "{error}");
+    assert!(error.contains("help: start the node again if only this file is gone"), "{error}");
     cluster.start_node(1);
     assert_eq!(cluster.wait_for_equal_logs(), log_before);
 }

@@ -49,14 +49,15 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
     cluster.start_node(3);
     let conflict_error = format!("leader node_{leader} has a conflicting log");
     cluster.wait_for_log_lines(3, &conflict_error, 1);
+    cluster.wait_for_log_lines(3, "accepts no entries; help: delete no data, and follow \"Rebuild the cluster\"", 1);
     let json = client_harness::run_client(&[&cluster.peer_list()], &["status", "--json"]);
     assert!(client_harness::utf8(&json.stdout).contains(r#""node_3":"conflicting-log""#), "{json:?}");
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let stdout = client_harness::utf8(&status.stdout);
     assert!(
         stdout.contains(
-            "\nnode_3 has a log that conflicts with the leader's, and accepts no entries; do not delete its data: see \
-             \"A conflicting log\""
+            "\nnode_3 has a log that conflicts with the leader's, and accepts no entries; help: delete no data, and \
+             follow \"Rebuild the cluster\""
         ),
         "{stdout}"
     );

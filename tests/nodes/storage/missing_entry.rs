@@ -129,7 +129,7 @@ fn check_committed_entry_survives(cluster: &mut TestCluster, damaged: usize, lag
     }
     let [error] = &errors[..] else { cluster.fail("expected one ERROR line") };
     let mut expected_parts =
-        vec![format!("committed entry {entry} is missing"), "a backup. See \"A missing entry\"".to_owned()];
+        vec![format!("committed entry {entry} is missing"), "help: follow \"Rebuild the cluster\"".to_owned()];
     expected_parts.extend(cluster.other_nodes(damaged).iter().map(|node| format!("node_{node}")));
     assert!(expected_parts.iter().all(|part| error.contains(part)), "{error}");
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);

@@ -91,18 +91,12 @@ fn node_started_from_another_working_directory_names_its_data_directory() {
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
 
     // The other nodes would trust a backup of the directory, although it lacks votes and entries.
-    let status_help = format!(
-        "help: if the last directory that worked for node_{follower} is unchanged, restart node_{follower} with it. \
-         Never use a backup or an older directory. See \"A lost disk\""
+    let help = format!(
+        "help: to readmit node_{follower}, follow \"A lost disk\" in client/docs/data.md, and never start it with a backup"
     );
-    assert!(client_harness::utf8(&status.stdout).contains(&status_help), "{status:?}");
-
-    let logged_help = format!(
-        "help: restart node_{follower} with the last directory that worked, if that is unchanged, but never with a \
-         backup or an older one"
-    );
+    assert!(client_harness::utf8(&status.stdout).contains(&help), "{status:?}");
     for node in 1..=3 {
-        cluster.wait_for_log_lines(node, &logged_help, 1);
+        cluster.wait_for_log_lines(node, &help, 1);
     }
 }
 
@@ -137,7 +131,7 @@ fn recovery_from_two_lost_disks_needs_one_old_disk() {
             .unwrap_or_else(|e| panic!("{e}"));
     }
     wiped.iter().for_each(|node| cluster.start_node(*node));
-    let hint = "help: delete no data, and see \"A single surviving node\"";
+    let hint = "help: delete no data, and follow \"Rebuild the cluster\"";
     cluster.wait_until("the survivor logs help for both nodes", || {
         let errors = cluster.log_lines_with(survivor, " ERROR ");
         let has_hint = |event_text: String| errors.iter().any(|line| line.contains(hint) && line.contains(&event_text));

@@ -222,7 +222,7 @@ fn disk_lost_during_upgrade_is_detected() {
     (1..=3).for_each(|node| cluster.start_node(node));
     let leader = cluster.wait_for_leader();
     assert_ne!(leader, 3);
-    cluster.wait_for_log_lines(leader, "client readmit node_3", 1);
+    cluster.wait_for_log_lines(leader, "to readmit node_3", 1);
     cluster.readmit(3);
     assert_has_fixture_data(&cluster, &fixture, &[]);
 }
