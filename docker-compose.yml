@@ -138,6 +138,24 @@ services:
     command: ["web", "--bind", "0.0.0.0", "--host", "web_five", "--published", "4=${HTTP_PORTS_FIVE:-12344-12345}"]
     ports: ["127.0.0.1:${HTTP_PORTS_FIVE:-12344-12345}:8083-8084"]
 
+  # For `docker compose run --rm tools client reset /nodes`, and for `client export /nodes`. See client/docs/data.md.
+  # Its profile keeps `up` from starting it.
+  tools:
+    <<: *node
+    profiles: ["tools"]
+    command: ["client", "reset", "--help"]
+    healthcheck: { disable: true }
+    # Its output can be all of the data.
+    logging: { driver: none }
+    # The image has no directory /nodes, so that `client reset /nodes` fails in any other container. A new volume gets
+    # its owner when its node's container is created.
+    volumes:
+      - "${VOLUME_PREFIX:-}node_1:/nodes/node_1"
+      - "${VOLUME_PREFIX:-}node_2:/nodes/node_2"
+      - "${VOLUME_PREFIX:-}node_3:/nodes/node_3"
+      - "${VOLUME_PREFIX:-}node_4:/nodes/node_4"
+      - "${VOLUME_PREFIX:-}node_5:/nodes/node_5"
+
 volumes:
   node_1:
   node_2:

@@ -118,41 +118,25 @@ pub fn run_manual_command(command: &str, dir: &str) -> String {
 
 /// How a command of the manual may start, unless it is one of Compose. Each reaches only the current directory, or a
 /// container that belongs to the test cluster, as [`ComposeCluster::start`] has checked.
-const CONFINED_COMMANDS: [&str; 9] = [
-    "docker cp node_",
-    "docker container start node_",
-    "docker container stop node_",
-    "docker exec lab ",
-    "docker exec -i lab ",
-    "docker run --rm -l com.docker.compose.project -i raft-lab client ",
-    "docker run --rm -l com.docker.compose.project --volumes-from node_",
-    r#"docker run --rm -l com.docker.compose.project -u 0 -v "${PWD}:/w:ro" -w /w raft-lab client "#,
-    "mkdir ",
-];
+const CONFINED_COMMANDS: [&str; 4] =
+    ["docker container start node_", "docker container stop node_", "docker exec lab ", "docker exec -i lab "];
 
 /// Runs each line of a code block of the manual in `dir`, with the test cluster's timers and ports. Each must succeed.
 /// Returns the output of the last line. A block may delete volumes, so this accepts only commands that cannot reach
 /// those of another project.
 pub fn run_manual_block(block: &str, dir: &Path) -> String {
     let mut output = String::new();
-    for line in block.lines().map(|line| line.trim_end_matches(" &&")) {
-        let mut command = match line.strip_prefix("docker compose ") {
-            Some(arguments) if !arguments.starts_with('-') => {
-                // The shell gets the words of the test's Compose command as its arguments.
-                let compose = compose(&["-f", concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml")]);
-                let mut command = command_without_settings("sh");
-                command.args(["-c", &format!(r#""$@" {arguments}"#), "sh"]);
-                command.arg(compose.get_program()).args(compose.get_args());
-                command.envs(compose.get_envs().filter_map(|(name, value)| Some((name, value?))));
-                command
-            }
-            _ if is_confined(line) => {
-                let mut command = Command::new("sh");
-                command.args(["-c", line]);
-                command
-            }
-            _ => panic!("cannot confine this command to the project {PROJECT}: {line}"),
-        };
+    for line in block.lines() {
+        let has_only_compose = line.matches("docker ").count() == 1 && line.contains("docker compose ");
+        let is_compose = has_only_compose && !line.contains("docker compose -");
+        assert!(is_compose || is_confined(line), "cannot confine this command to the project {PROJECT}: {line}");
+
+        // The shell gets the words of the test's Compose command as its arguments.
+        let compose = compose(&["-f", concat!(env!("CARGO_MANIFEST_DIR"), "/docker-compose.yml")]);
+        let mut command = command_without_settings("sh");
+        command.args(["-c", &line.replace("docker compose ", r#""$@" "#), "sh"]);
+        command.arg(compose.get_program()).args(compose.get_args());
+        command.envs(compose.get_envs().filter_map(|(name, value)| Some((name, value?))));
         output = run_ok(command.current_dir(dir));
     }
     output

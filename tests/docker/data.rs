@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::cluster::{ComposeCluster, THREE_NODES, compose, docker, run_manual_block, run_ok};
-use crate::manual_page::{Page, code_blocks, for_node};
+use crate::manual_page::{Page, code_blocks};
 
 /// Returns an empty directory, in which the commands of the manual can save files.
 fn empty_dir(name: &str) -> PathBuf {
@@ -26,7 +26,7 @@ pub fn restore_returns_to_the_backup(cluster: &ComposeCluster) {
     run_manual_block(&code_blocks(page.section("Back up"))[0], &dir);
     cluster.run_client(&["append", "после копии"]);
 
-    for step in 1..=4 {
+    for step in 1..=2 {
         run_manual_block(&page.step("Restore", step)[0], &dir);
     }
 
@@ -36,24 +36,23 @@ pub fn restore_returns_to_the_backup(cluster: &ComposeCluster) {
     fs::remove_dir_all(&dir).unwrap();
 }
 
-/// The steps delete node_3's data themselves, so the test need not damage it first.
+/// The steps empty node_3 themselves, so the test need not damage it first.
 pub fn lost_disk_is_readmitted(cluster: &ComposeCluster) {
     let page = Page::repairs();
     let dir = empty_dir("Zoë's lost disk");
 
     let mut output = String::new();
     for step in 1..=4 {
-        output = run_manual_block(&for_node(&page.step("A lost disk", step)[0], 3), &dir);
+        output = run_manual_block(&page.step("A lost disk", step)[0], &dir);
     }
 
     assert!(output.ends_with(" node_3 is trusted again, with its new disk\n"), "{output}");
-    assert!(dir.join("old_node_3/data/wal.1").exists());
+    docker(&["exec", "node_3", "test", "-f", "/data/reset.1/wal.1"]);
     cluster.assert_replicated(&THREE_NODES, &["SET 5"]);
     fs::remove_dir_all(&dir).unwrap();
 }
 
-/// After `docker compose down`, the data exists, but no container through which it could be copied. node_1 has missed
-/// the last string.
+/// After `docker compose down`, the data exists, but no container. node_1 has missed the last string.
 pub fn rebuild_keeps_strings_and_keys(cluster: &ComposeCluster) {
     let dir = empty_dir("Zoë's rebuild");
 
@@ -64,11 +63,8 @@ pub fn rebuild_keeps_strings_and_keys(cluster: &ComposeCluster) {
     cluster.run_client(&["append", "без node_1"]);
     run_ok(&mut compose(&["down"]));
 
-    for step in [2, 3] {
+    for step in 2..=4 {
         run_manual_block(&Page::repairs().step("Rebuild the cluster", step)[0], &dir);
-    }
-    for step in [1, 3, 4] {
-        run_manual_block(&Page::backups().step("Restore", step)[0].replace("backup.txt", "rescue.txt"), &dir);
     }
 
     cluster.assert_replicated(&THREE_NODES, &["SET 5", "на всех узлах", "без node_1"]);
@@ -83,11 +79,12 @@ pub fn directories_can_be_put_back(cluster: &ComposeCluster) {
     let start_cluster = || run_ok(&mut compose(&["up", "-d", "node_1", "node_2", "node_3", "lab"]));
 
     let old_log = cluster.run_client(&["log"]);
-    run_manual_block(&page.step("Upgrade", 1)[0], &dir);
+    for step in [1, 3] {
+        run_manual_block(&page.step("Upgrade", step)[0].replace("docker compose build\n", ""), &dir);
+    }
     start_cluster();
     cluster.run_client(&["append", "после копии"]);
 
-    run_manual_block(&page.step("Restore", 3)[0], &dir);
     run_manual_block(&code_blocks(page.section("Return to the old version"))[0], &dir);
     start_cluster();
     assert_eq!(cluster.run_client(&["log"]), old_log);

@@ -31,12 +31,6 @@ impl Page {
     }
 }
 
-/// Returns a block that repairs node_3, or the node in the variable `NODE`, for the given node.
-pub fn for_node(block: &str, node: usize) -> String {
-    let name = format!("node_{node}");
-    block.trim_start_matches("NODE=node_3\n").replace("${NODE}", &name).replace("$NODE", &name).replace("node_3", &name)
-}
-
 pub fn code_blocks(text: &str) -> Vec<String> {
     text.split("```").skip(1).step_by(2).map(|block| block.trim().to_owned()).collect()
 }

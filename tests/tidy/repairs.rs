@@ -8,30 +8,19 @@ use crate::rust_source::non_test_code;
 const PAGE: &str = "client/docs/data.md";
 
 /// The words by which a user finds a message in the page.
-const WORDS_OF_MESSAGES: [&str; 23] = [
+const WORDS_OF_MESSAGES: [&str; 12] = [
     "connected with unknown disk",
-    "expects this node to have disk",
-    "this node has lost synced data and cannot start",
     "has a new disk",
-    "its disk lost synced data",
-    "is missing from this node's log",
-    "is missing a committed entry",
-    " is lost: ",
-    "no node has it",
-    "This node continues without it",
-    "a majority has lost its disks",
-    "has data of cluster",
-    "These nodes are not one cluster",
-    "has a conflicting log",
-    "while the node was running",
+    "skipped",
     "but check the warnings",
     "is damaged",
-    "logs of only",
+    "check for your last writes",
+    "writes may be missing",
     "no copy has",
-    "has lost its end",
-    "do not match",
+    "only in",
     "other values for the key",
     "exceed the limits",
+    "from different moments",
 ];
 
 #[test]

@@ -22,6 +22,8 @@ fn compose_file_keeps_services_volumes_and_variables() {
             services.contains(&format!("volumes: [\"${{VOLUME_PREFIX:-}}node_{node}:/data\", \"output:/output\"]")),
             "node_{node} does not mount its volumes"
         );
+        let tools_mount = format!("- \"${{VOLUME_PREFIX:-}}node_{node}:/nodes/node_{node}\"");
+        assert!(services.contains(&tools_mount), "tools does not mount the volume of node_{node}");
     }
     let variables = [
         "${CLUSTER_SIZE:-3}",

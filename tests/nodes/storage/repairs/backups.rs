@@ -1,11 +1,10 @@
-//! Follows `client/docs/backup.md`, and the commands that replace Docker's on both pages.
+//! Follows `client/docs/backup.md`, and checks that the files which a reset has put aside can be found.
 
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Output;
 
-use super::page::{Page, code_blocks, for_node};
-use super::rebuild::restore;
+use super::page::{Page, code_blocks};
 use super::shell::Shell;
 use super::verdict::read_all_files;
 use crate::common::TestCluster;
@@ -44,75 +43,60 @@ fn assert_succeeds_only_once(shell: &Shell, command: &str) {
     assert!(read_all_files(&[&shell.dir()]) == files_before, "{command} has changed a file");
 }
 
+fn restore(shell: &mut Shell) {
+    shell.run(&Page::backups().step("Restore", 1)[0]);
+    let output = shell.run(&Page::backups().step("Restore", 2)[0]);
+    assert!(output.starts_with("imported "), "{output}");
+}
+
+/// Runs the command of "A backup of directories" on `dirs`.
+fn export_directories(shell: &Shell, dirs: &str) {
+    let command = &code_blocks(Page::backups().section("A backup of directories"))[0];
+    assert_succeeds_only_once(shell, &command.replace("backup_1 backup_2 backup_3", dirs));
+}
+
 #[test]
 #[ignore = "needs bash"]
-fn restore_returns_to_the_backup_and_keeps_the_later_writes_aside() {
-    let back_up = &code_blocks(Page::backups().section("Back up"))[0];
+fn restore_returns_to_the_backup_and_can_be_undone() {
     let mut shell = cluster_with_linked_directory("до копии");
-    assert_succeeds_only_once(&shell, back_up);
+    assert_succeeds_only_once(&shell, &code_blocks(Page::backups().section("Back up"))[0]);
     commit_on_all_nodes(&shell.cluster, "после копии");
 
-    restore(&mut shell, "backup.txt", &[1, 2, 3, 4]);
+    shell.pastes_twice = true;
+    restore(&mut shell);
     assert_eq!(shell.run("client get log"), "\"до копии\"\n");
-    assert!(shell.read_file("before_restore.txt").contains("после копии"));
-    assert!(read_all_files(&[&shell.dir().join("before_restore")]).contains("после копии"));
 
-    // The new cluster has the only copy of this string, so the steps must not delete it.
-    shell.cluster.append("после restore");
-    restore(&mut shell, "backup.txt", &[2, 3]);
-    assert_eq!(shell.run("client get log"), "\"до копии\"\n\"после restore\"\n");
+    shell.run("rm -f backup.txt");
+    export_directories(&shell, "/nodes/node_1/reset.1 /nodes/node_2/reset.1 /nodes/node_3/reset.1");
+    restore(&mut shell);
+    assert_eq!(shell.run("client get log"), "\"до копии\"\n\"после копии\"\n");
 }
 
+/// The user resets node_3, which has the only copy of a string, and starts it. The other nodes have lost their data.
 #[test]
 #[ignore = "needs bash"]
-fn backup_of_directories_can_be_restored() {
-    let mut shell = cluster_with_linked_directory("до копии");
-    shell.run("docker compose stop");
-    for node in 1..=3 {
-        shell.run(&format!("docker cp node_{node}:/data backup_{node}"));
-    }
-
-    shell.run(&code_blocks(Page::backups().section("A backup of directories"))[0]);
-    restore(&mut shell, "backup.txt", &[1, 3, 4]);
-    assert_eq!(shell.run("client get log"), "\"до копии\"\n");
-}
-
-/// The user empties node_3, which has the only copy, twice.
-#[test]
-#[ignore = "needs bash"]
-fn lost_disk_step_for_the_wrong_node_keeps_its_files() {
+fn rebuild_finds_a_write_that_the_reset_of_a_lost_disk_has_put_aside() {
     let mut shell = cluster_with_linked_directory("последняя копия");
-    let empty_node = for_node(&Page::repairs().step("A lost disk", 3)[0], 3);
+    let page = Page::repairs();
+    shell.run(&page.step("A lost disk", 3)[0]);
+    shell.run("docker container start node_3\ndocker compose stop\nrm -r /nodes/node_1 /nodes/node_2");
 
-    shell.run(&empty_node);
-    shell.run(&empty_node);
-    assert!(shell.run("client export old_node_3").contains(" \"последняя копия\"\n"));
+    let (_, from_aside) = page.section("Rebuild the cluster").split_once("such as `").unwrap();
+    let (aside, _) = from_aside.split_once('`').unwrap();
+    shell.run(&page.step("Rebuild the cluster", 2)[0].replace(" > ", &format!(" {aside} > ")));
+    assert!(shell.read_file("rescue.txt").contains(" \"последняя копия\"\n"));
 }
 
 #[test]
 #[ignore = "needs bash"]
-fn commands_without_docker_overwrite_nothing() {
-    let blocks = code_blocks(Page::backups().section("Without Docker"));
-    let [back_up, import, export_directories, copy_directories] = &blocks[..] else { panic!("{blocks:?}") };
-    let page = Page::repairs();
-    let mut inline_code = page.section("Without Docker").split('`');
-    let rescue = inline_code.find(|code| code.contains("client export DIR")).expect("the table has the command");
-
+fn copy_without_docker_overwrites_nothing_and_can_be_restored() {
     let mut shell = cluster_with_linked_directory("привет");
-    assert_succeeds_only_once(&shell, back_up);
     kill_all(&mut shell.cluster);
-    assert_succeeds_only_once(&shell, rescue);
-    assert_succeeds_only_once(&shell, copy_directories);
-
-    fs::remove_dir_all(shell.dir().join("other disk")).unwrap();
+    assert_succeeds_only_once(&shell, &code_blocks(Page::backups().section("Without Docker"))[0]);
+    assert_succeeds(&shell, "rm -r DIR/node_* 'other disk'");
     assert!(read_all_files(&[&shell.dir().join("before_upgrade/node_3")]).contains("привет"));
 
-    assert_succeeds(&shell, "mv backup.txt running.txt && mv before_upgrade backup && rm -r DIR/node_*");
-    assert_succeeds_only_once(&shell, export_directories);
-    assert_eq!(shell.read_file("backup.txt"), shell.read_file("running.txt"));
-    assert_eq!(shell.read_file("rescue.txt"), shell.read_file("running.txt"));
-
-    shell.run("docker compose up -d --scale client=0");
-    assert_succeeds(&shell, import);
+    export_directories(&shell, "before_upgrade");
+    restore(&mut shell);
     assert_eq!(shell.run("client get log"), "\"привет\"\n");
 }

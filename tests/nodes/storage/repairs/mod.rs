@@ -5,7 +5,7 @@
 //! - `page` finds the commands of a step, and `shell` runs them. It imitates the Docker commands with node processes.
 //!   `tests/docker/data.rs` runs them with Docker itself.
 //! - `verdict` looks for each write afterwards.
-//! - `backups` follows `client/docs/backup.md`, and tests the commands that replace Docker's.
+//! - `backups` follows `client/docs/backup.md`.
 //!
 //! A seed fixes the writes and the damage, but not the timing. So the same seed can lead to either repair.
 
@@ -89,7 +89,7 @@ fn five_nodes_keep_their_writes_after_random_damage() {
 }
 
 /// node_5 stays stopped after `docker compose down`, so `status` cannot show that its data is another cluster's. The
-/// user then deletes that data, and only the copy of step 3 keeps it.
+/// user then puts that data aside.
 #[test]
 #[ignore = "long, needs bash"]
 fn two_lost_disks_of_five_are_readmitted_after_compose_down() {
@@ -132,7 +132,7 @@ fn rebuild_recovers_everything_even_if_each_step_is_pasted_twice() {
 #[test]
 #[ignore = "long, needs bash"]
 fn rebuild_without_one_copy_misses_writes() {
-    let page = Page(Page::repairs().0.replace("docker cp node_3:/data rescue/node_3", ""));
+    let page = Page(Page::repairs().0.replace("export /nodes >", "export /nodes/node_1 /nodes/node_2 >"));
     let outcome = run(&plan_with_one_complete_log(), &page);
 
     assert_eq!(kinds_of_findings(&outcome), [Finding::Missing], "{outcome:?}");

@@ -5,19 +5,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
-use crate::common::{TempDir, TestCluster, binary_path, clean_command, copy_dir, wait_until};
+use crate::common::{TempDir, TestCluster, binary_path, clean_command, wait_until};
 use crate::storage::missing_entry::kill_all;
 
-/// The start of the command that deletes a container's data, and its end. The container's name is between them.
-const DELETE_DATA: (&str, &str) =
-    ("run --rm -l com.docker.compose.project --volumes-from ", " raft-lab find /data -mindepth 1 -delete");
-
 /// The ways in which the manual runs the client in a container.
-const BEFORE_CLIENT: [&str; 4] = [
+const BEFORE_CLIENT: [&str; 5] = [
     "docker exec lab ",
     "docker exec -i lab ",
-    "docker run --rm -l com.docker.compose.project -i raft-lab ",
-    "docker run --rm -l com.docker.compose.project -u 0 -v \"${PWD}:/w:ro\" -w /w raft-lab ",
+    "docker compose run --rm tools ",
+    "docker compose run --rm -T tools ",
+    "docker compose run --rm -T -u 0 -v \"${PWD}:/w:ro\" -w /w tools ",
 ];
 
 pub struct Shell {
@@ -64,30 +61,27 @@ impl Shell {
     fn run_once(&mut self, block: &str) -> String {
         let mut stdout = String::new();
         for line in block.lines() {
-            let command = line.trim_end_matches(" &&");
-            if let Some(arguments) = command.strip_prefix("docker ")
-                && !command.contains(" client ")
-            {
-                self.imitate_docker(arguments);
-                continue;
-            }
-
-            let output = self.run_in_bash(command);
-            stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-            if !output.status.success() && line.ends_with(" &&") {
-                break;
+            match line.strip_prefix("docker ") {
+                Some(arguments) if !line.contains(" client ") => self.imitate_docker(arguments),
+                _ => stdout = String::from_utf8_lossy(&self.run_in_bash(line).stdout).into_owned(),
             }
         }
         stdout
     }
 
-    /// Runs a script in which `$DIR` is the directory with the directories of all nodes.
+    /// Runs a script in which `/nodes` and `$DIR` are the directory with the directories of all nodes.
     pub fn run_in_bash(&self, script: &str) -> Output {
         let may_fail = script.contains("> running.txt");
         let needs_lab = script.contains("docker exec ") && !may_fail;
         assert!(self.is_lab_running || !needs_lab, "the container lab is not running: {script}");
 
         let script = BEFORE_CLIENT.iter().fold(script.to_owned(), |script, prefix| script.replace(prefix, ""));
+        let script = script.replace(" /nodes", " \"$DIR\"");
+        // A volume always exists, even if its node has not started since it was wiped.
+        for node in 1..=self.cluster.size() {
+            fs::create_dir_all(self.cluster.data_dir(node)).unwrap();
+        }
+
         let client_function = r#"client() { "$CLIENT" --timeout "$SECONDS_TO_WAIT" "$@"; }"#;
 
         let mut bash = clean_command("bash");
@@ -102,16 +96,9 @@ impl Shell {
 
     /// `command` is the text after `docker`.
     fn imitate_docker(&mut self, command: &str) {
-        let creates_containers = command.starts_with("compose up ");
-        assert!(self.has_containers || creates_containers, "there are no containers for `docker {command}`");
-        self.has_containers = true;
-
-        if let Some(container) = command.strip_prefix(DELETE_DATA.0).and_then(|rest| rest.strip_suffix(DELETE_DATA.1)) {
-            for file in fs::read_dir(self.dir_of_stopped_node(container)).unwrap() {
-                fs::remove_file(file.unwrap().path()).unwrap();
-            }
-            return;
-        }
+        let needs_containers = command.contains(" start ") || command.starts_with("container ");
+        assert!(self.has_containers || !needs_containers, "there are no containers for `docker {command}`");
+        self.has_containers |= command.starts_with("compose up ");
 
         match Vec::from_iter(command.split(' '))[..] {
             ["compose", "up", "--no-start", "--no-recreate"] => {}
@@ -132,22 +119,8 @@ impl Shell {
                 self.stop_all_containers();
                 self.has_containers = false;
             }
-            ["cp", source, destination] => {
-                let container = source.strip_suffix(":/data").expect("the command copies a node's directory");
-                copy_dir(&self.dir_of_stopped_node(container), &self.dir().join(destination));
-            }
             _ => panic!("this test cannot imitate `docker {command}`"),
         }
-    }
-
-    fn dir_of_stopped_node(&self, container: &str) -> PathBuf {
-        let node = node_number(container);
-        assert!(!self.cluster.is_running(node), "the manual must stop {container} before it touches its files");
-
-        // A volume always exists, even if the node has not started since it was emptied.
-        let dir = self.cluster.data_dir(node);
-        fs::create_dir_all(&dir).unwrap();
-        dir
     }
 
     fn start_containers(&mut self, containers: &[&str]) {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_lab::types::LOG_KEY;
 
-use super::page::{Page, for_node};
+use super::page::Page;
 use super::plan::Plan;
 use super::shell::Shell;
 use super::status::Status;
@@ -32,7 +32,7 @@ pub struct User<'a> {
     pub plan: &'a Plan,
     /// What the user remembers having written.
     pub writes: &'a Writes,
-    /// The directories that the user adds in step 3 of a rebuild.
+    /// The directories that the user adds in step 2 of a rebuild.
     pub old_directories: Vec<String>,
 }
 
@@ -91,20 +91,29 @@ impl User<'_> {
         last_writes.extend(writes_of(Origin::BeforeDamage).rfind(|write| write.key == LOG_KEY));
         last_writes.extend(writes_of(Origin::BeforeDamage).rfind(|write| write.key != LOG_KEY));
 
-        self.shell.run(&self.page.step(LOST_DISK, 2)[0]);
-        let export = self.shell.read_file("before_readmit.txt");
+        let export = self.shell.run(&self.page.step(LOST_DISK, 2)[0]);
         last_writes.iter().all(|write| export.contains(&write.quoted_text))
     }
 
     fn readmit(&mut self) {
-        for step in 3..=4 {
-            for node in &self.plan.suspects {
-                self.shell.run(&for_node(&self.page.step(LOST_DISK, step)[0], *node));
+        for node in &self.plan.suspects {
+            let output = self.shell.run(&for_node(&self.page.step(LOST_DISK, 3)[0], *node));
+
+            // A node that has not started since it was wiped has nothing to put aside.
+            if let Some((_, aside)) = output.trim_end().rsplit_once("/node_") {
+                self.old_directories.push(format!("/nodes/node_{aside}"));
             }
         }
 
-        self.old_directories.extend(self.plan.suspects.iter().map(|node| format!("old_node_{node}")));
+        for node in &self.plan.suspects {
+            self.shell.run(&for_node(&self.page.step(LOST_DISK, 4)[0], *node));
+        }
     }
+}
+
+/// Returns a block that repairs node_3 for the given node.
+fn for_node(block: &str, node: usize) -> String {
+    block.replace("node_3", &format!("node_{node}"))
 }
 
 /// Returns a list such as `node_1 node_2`.

@@ -16,7 +16,7 @@ pub enum Finding {
     InComment,
     /// A write that is only in damaged lines or snapshots.
     Damaged,
-    /// A write of another cluster, which is in the copy of a readmitted node's files.
+    /// A write of another cluster, which a readmitted node's reset has put aside.
     InOldDirectory,
     /// Some file still has the write, but the page does not lead to it.
     Missing,
