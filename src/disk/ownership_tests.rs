@@ -48,7 +48,7 @@ fn moved_or_replaced_file_fails_the_check() {
 #[test]
 fn restart_is_advised_only_for_a_deleted_lock() {
     let advises_restart =
-        |wal: &mut Wal| wal.check_files().unwrap_err().into_disk_error().help.contains("start the node");
+        |wal: &mut Wal| wal.check_files().unwrap_err().into_disk_error().help.contains("start the node again");
     let dir = TempDir::new();
     let mut wal = sample_log(&dir).0;
     fs::remove_file(dir.0.join("lock")).unwrap();

@@ -3,14 +3,17 @@
 //! Usually they are a torn write, which the node has never acknowledged. But a corrupt last batch looks the same, and
 //! may be the last copy of a committed entry. The file is for `client export`: a node never reads, changes or deletes
 //! it.
+//!
+//! If the file `committed` shows that the log has lost an entry, a further `removed.N` names that entry.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use super::directory::{self, DataDir, Listing, removed_name, temp_path_for};
 use super::error::{DiskError, IoContext};
-use super::log_text::{self, wal_name};
+use super::log_text::{self, LogPrefix, OPENING_BATCH, wal_name};
 use super::recover::Recovered;
+use crate::types::Record;
 
 /// The limit for all files `removed.N` of a directory together. Every torn write adds one, so they could fill the disk.
 const MAX_TOTAL_BYTES: u64 = 16 * MIB;
@@ -48,6 +51,19 @@ pub(super) fn save(dir: &DataDir, recovered: &Recovered) -> Result<Option<String
             Ok(Some(format!("{not_saved}, because the disk is full")))
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Saves a committed entry's id and checksum, because the log ends before that entry, and the node will overwrite the
+/// file `committed`. An export then warns unless some copy has the entry.
+pub(super) fn save_missing_commit(dir: &DataDir, commit: LogPrefix) -> Result<(), DiskError> {
+    let mut line = String::new();
+    log_text::encode_batch(OPENING_BATCH, &[Record::Base { id: commit.last, checksum: commit.checksum }], &mut line);
+
+    let path = unused_path(dir);
+    match dir.replace(&path, line.as_bytes()) {
+        Err(error) if error.is_disk_full => dir.remove(&temp_path_for(&path)),
+        result => result,
     }
 }
 

@@ -54,8 +54,18 @@ pub struct Records {
     /// True if the last file is missing, is cut off, or has damage after its last entry. It may then have had further
     /// entries.
     pub is_end_damaged: bool,
-    /// True if any file is cut off, or has a damaged line.
-    pub is_damaged: bool,
+    /// The worst of all files.
+    pub condition: Condition,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Condition {
+    #[default]
+    Intact,
+    /// Bytes are missing or NUL, as after an interrupted write.
+    Incomplete,
+    /// A complete line has wrong bytes.
+    Corrupt,
 }
 
 pub struct DamagedFile {
@@ -274,7 +284,7 @@ impl DirectoryReader<'_> {
 
             let damage = records.add_file(trim_trailing_nuls(&bytes));
             records.is_end_damaged = damage.is_after_last_entry || damage.is_cut_off;
-            records.is_damaged |= damage.is_cut_off || !damage.lines.is_empty();
+            records.condition = records.condition.max(damage.condition());
 
             match &damage.lines[..] {
                 [] if damage.is_cut_off => self.note_damage(&name, "the file is cut off"),
@@ -297,6 +307,19 @@ struct LogDamage {
     is_after_last_entry: bool,
     /// The file does not end with a complete batch.
     is_cut_off: bool,
+    has_corrupt_line: bool,
+}
+
+impl LogDamage {
+    fn condition(&self) -> Condition {
+        if self.has_corrupt_line {
+            Condition::Corrupt
+        } else if self.is_cut_off || !self.lines.is_empty() {
+            Condition::Incomplete
+        } else {
+            Condition::Intact
+        }
+    }
 }
 
 impl Records {
@@ -312,6 +335,7 @@ impl Records {
             if last_position.is_none() {
                 damage.lines.push(line_number);
                 damage.is_after_last_entry = true;
+                damage.has_corrupt_line |= line.ends_with(b"\n") && !line.contains(&0);
 
                 // A damaged newline joins two lines, of which the second may be intact.
                 if let Some((offset, _)) = find_later_record(line, HEADER_BATCH) {

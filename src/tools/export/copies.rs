@@ -7,7 +7,7 @@ use std::mem;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::disk::salvage::{Records, Salvaged, Snapshot};
+use crate::disk::salvage::{Condition, Records, Salvaged, Snapshot};
 use crate::disk::{LogPrefix, Owner};
 use crate::types::{ClusterId, Command, Entry, EntryId, Identity, Index, Record, Session};
 
@@ -23,8 +23,8 @@ pub(super) struct Log {
     /// The entries that the node knew to be committed, each with the checksum of the log up to it.
     pub(super) commits: Vec<LogPrefix>,
     pub(super) is_end_damaged: bool,
-    /// Whether a file `removed.N` of the directory has a part that cannot be read.
-    pub(super) has_removed_damage: bool,
+    /// The condition of the directory's files `removed.N`.
+    pub(super) removed: Condition,
 }
 
 impl Log {
@@ -37,7 +37,7 @@ impl Log {
             truncated: Vec::new(),
             commits: Vec::new(),
             is_end_damaged: files.is_end_damaged,
-            has_removed_damage: false,
+            removed: Condition::Intact,
         };
 
         for record in files.records {
@@ -108,7 +108,7 @@ impl ClusterCopies {
 
         let mut log = Log::new(&directory.dir, directory.wal);
         log.commits.extend(directory.committed);
-        log.has_removed_damage = directory.removed.is_damaged;
+        log.removed = directory.removed.condition;
         self.logs.push(log);
 
         // The node has continued without these batches, so they form a log of their own. Their end is always damaged.

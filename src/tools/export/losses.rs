@@ -6,6 +6,7 @@ use super::copies::{ClusterCopies, Log};
 use super::replay::Replay;
 use super::warning::Warning;
 use super::write::Export;
+use crate::disk::salvage::Condition;
 use crate::types::{NodeId, majority};
 
 /// The first of `replays` must be the most up-to-date one.
@@ -60,14 +61,17 @@ fn warn_of_lost_ends(export: &mut Export, copies: &ClusterCopies) {
 
 /// A node that restarts removes the damaged end of its log, which then looks whole. That end may have been a committed
 /// write. But such a write is in the log of some node of each majority.
+///
+/// An incomplete end is no reason to warn, because a power failure can leave one on all nodes. If the node knew it to
+/// be committed, it has saved that fact (`disk/removed.rs`), which results in a gap.
 fn warn_of_removed_writes(export: &mut Export, copies: &ClusterCopies) {
-    let damaged_nodes = nodes_where(copies, |log| log.has_removed_damage || log.is_end_damaged);
+    let damaged_nodes = nodes_where(copies, |log| log.removed != Condition::Intact || log.is_end_damaged);
     let intact_count = nodes_where(copies, Log::has_entries).difference(&damaged_nodes).count();
     if copies.cluster_size().is_some_and(|size| intact_count >= majority(size)) {
         return;
     }
 
-    let damaged_logs = copies.logs.iter().filter(|log| log.has_removed_damage);
+    let damaged_logs = copies.logs.iter().filter(|log| log.removed == Condition::Corrupt);
     export.warnings.extend(damaged_logs.map(|log| Warning::RemovedEnd { dir: log.dir.clone() }));
 }
 

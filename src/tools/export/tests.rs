@@ -258,20 +258,20 @@ fn removed_damage_is_a_doubt_unless_a_majority_is_intact() {
         warnings.iter().any(|warning| matches!(warning, Warning::RemovedEnd { .. }) && warning.makes_data_uncertain())
     };
     let log = "1@1 no-op\n2@2 no-op";
-    let damaged = encode_lines("!2@1 append \"acknowledged\"");
+    let corrupt = encode_lines("!2@1 append \"acknowledged\"");
     let cut_off = &encode_lines("2@1 append \"acknowledged\"")[..30];
 
-    for removed in [&damaged, cut_off] {
-        let rescue = Rescue::new();
-        rescue.wal(1, log).file("n1/removed.1", removed).file("n1/removed.2", encode_lines("vote term=1 for=none"));
-        assert!(is_doubtful(rescue.wal(2, log)));
+    let rescue = Rescue::new();
+    rescue.wal(1, log).file("n1/removed.1", &corrupt).file("n1/removed.2", encode_lines("vote term=1 for=none"));
+    assert!(is_doubtful(rescue.wal(2, log)));
 
-        // A node that lags still has every write that it has acknowledged.
-        rescue.wal(3, "1@1 no-op").assert_exports(WHOLE, "# warning: n1/removed.1 is damaged: skipped line 1");
+    // A node that lags still has every write that it has acknowledged.
+    rescue.wal(3, "1@1 no-op").assert_exports(WHOLE, "# warning: n1/removed.1 is damaged: skipped line 1");
+    assert!(is_doubtful(rescue.wal(3, "1@1 no-op\n!2@1 no-op")));
+    assert!(is_doubtful(rescue.wal(3, log).file("n3/removed.1", cut_off)));
 
-        assert!(is_doubtful(rescue.wal(3, "1@1 no-op\n!2@1 no-op")));
-        assert!(is_doubtful(rescue.wal(3, log).file("n3/removed.1", removed)));
-    }
+    // A power failure has interrupted a write on all nodes.
+    assert!(!is_doubtful(rescue.file("n1/removed.1", cut_off).file("n2/removed.1", corrupt.replace("ack", "\0\0\0"))));
 }
 
 #[test]

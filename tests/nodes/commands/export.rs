@@ -233,6 +233,40 @@ fn exit_code_tells_a_whole_export_from_a_doubtful_or_failed_one() {
     }
 }
 
+/// Only the file `committed` tells a log that was cut off from an interrupted write, and the restart overwrites it.
+#[test]
+fn restart_does_not_hide_that_the_log_was_cut_off() {
+    for (cut_before, is_acknowledged) in [("spät", true), ("\n", true), ("spät", false)] {
+        let mut cluster = TestCluster::start(1);
+        let committed = cluster.data_dir(1).join("committed");
+        let append_and_wait = |text| {
+            let id = cluster.append(text).to_string();
+            cluster.wait_until("the commit is saved", || {
+                fs::read_to_string(&committed).ok().filter(|text| text.starts_with(&id))
+            })
+        };
+        let earlier_commit = append_and_wait("früh");
+        append_and_wait("spät");
+        cluster.kill(1);
+
+        // The log ends in the last line, or before it.
+        let wal_path = cluster.data_dir(1).join("wal.1");
+        let wal = fs::read_to_string(&wal_path).unwrap();
+        let through_text = &wal[..wal.find("spät").unwrap() + "spät".len()];
+        fs::write(&wal_path, &wal[..=through_text.rfind(cut_before).unwrap()]).unwrap();
+        if !is_acknowledged {
+            fs::write(&committed, earlier_commit).unwrap();
+        }
+
+        cluster.start_node(1);
+        cluster.append("danach");
+        cluster.kill(1);
+        let output = client(&cluster, &["export", cluster.data_dir(1).to_str().unwrap()]);
+        assert_eq!(utf8(&output.stderr).contains("no copy has entry 3 of"), is_acknowledged, "{output:?}");
+        assert_eq!(output.status.code(), Some(if is_acknowledged { 3 } else { 0 }), "{output:?}");
+    }
+}
+
 /// Returns a leader on which a client writes a string, and then the key `a`, during each of the first `busy_reads`
 /// reads of that key.
 fn leader_with_writer(busy_reads: u64) -> MockNode {
