@@ -75,7 +75,8 @@ fn explain(error: ResetError) -> String {
             )
         }
         ResetError::Disk(error) => format!(
-            "{}: {}\nhelp: nothing was deleted. Remove the cause, and run the same command again",
+            "{}: {}\nhelp: nothing was deleted. Remove the cause, or follow \"Start a node with another directory\" in \
+             client/docs/data.md. Then run the same command again",
             error.path.display(),
             error.problem
         ),

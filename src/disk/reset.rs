@@ -50,7 +50,7 @@ pub fn reset(roots: &[PathBuf]) -> Result<Vec<EmptiedDir>, ResetError> {
     let dirs = find_node_dirs(roots)?;
     let locked_dirs = lock_all(&dirs)?;
 
-    // One number for all nodes shows which subdirectories belong together.
+    // All nodes get the same number, which none of them has used.
     let mut number = 1;
     let mut with_data = Vec::new();
     for (dir, _) in &locked_dirs {
@@ -100,15 +100,13 @@ fn find_node_dirs(roots: &[PathBuf]) -> Result<Vec<PathBuf>, ResetError> {
 }
 
 fn node_dirs_at(root: &Path) -> Result<Vec<PathBuf>, ResetError> {
-    if is_node_dir(root)? {
-        return Ok(vec![root.to_owned()]);
-    }
+    let is_root_of_node = is_node_dir(root)?;
+    let mut dirs = if is_root_of_node { vec![root.to_owned()] } else { Vec::new() };
 
-    let mut dirs = Vec::new();
     for entry in fs::read_dir(root).map_err(unreadable(root))? {
         let path = entry.map_err(unreadable(root))?.path();
-        // A broken link to a node's directory must fail.
-        let may_be_node_dir = path.is_dir() || has_name_of_node(&path);
+        // A broken link to a node's directory must fail. A node's own directory may have a backup or `lost+found`.
+        let may_be_node_dir = has_name_of_node(&path) || (path.is_dir() && !is_root_of_node);
         if may_be_node_dir && is_node_dir(&path)? {
             dirs.push(path);
         }
@@ -121,7 +119,7 @@ fn node_dirs_at(root: &Path) -> Result<Vec<PathBuf>, ResetError> {
 /// Other programs have files named `lock` or `format` too, so one of them is not enough.
 fn is_node_dir(dir: &Path) -> Result<bool, ResetError> {
     let listing = Listing::try_read(dir).map_err(unreadable(dir))?;
-    if directory::is_put_aside(dir) {
+    if directory::is_put_aside(&dir.canonicalize().map_err(unreadable(dir))?) {
         return Ok(false);
     }
 

@@ -58,6 +58,15 @@ fn only_the_files_of_nodes_move() {
 }
 
 #[test]
+fn stray_data_does_not_hide_the_nodes_beside_it() {
+    let root = TempDir::new();
+    create(&root, &["data/reset.1/wal.1", "data/node_1/wal.1"]);
+
+    reset_in(&root, &["data"]).unwrap();
+    assert!(root.0.join("data/node_1/reset.1/wal.1").exists());
+}
+
+#[test]
 fn wrong_directory_or_running_node_changes_nothing() {
     let root = TempDir::new();
     create(&root, &["node_1/wal.1", "empty/", "runs/1/node_1/wal.1", "old/reset.1/wal.1", "program/lock"]);
