@@ -150,7 +150,7 @@ fn no_data_help(skipped_dirs: &[PathBuf]) -> String {
 /// The lists of all keys. The nodes have no request that reads them at once.
 struct Lists {
     by_key: Vec<(Arc<str>, Vec<Arc<str>>)>,
-    /// If no list has changed since the read began, the index of the last entry at that moment.
+    /// An index at which the cluster had exactly these lists, if one is known.
     state_index: Option<Index>,
 }
 
@@ -193,23 +193,34 @@ fn read_cluster(options: &Options, progress: &ProgressLine) -> Result<Export, Fa
     Ok(export)
 }
 
+/// A list is known to be valid from its last write until it is read. The lists are one state if these spans overlap.
 fn read_lists(reader: &mut PageReader, options: &Options, progress: &ProgressLine) -> Result<Lists, Failure> {
     let start_index = read_applied_index(reader)?;
-    let mut lists = Lists { by_key: Vec::new(), state_index: Some(start_index) };
+    let keys = read_list_keys(reader)?;
 
-    let keys = reader.read_keys(UNLIMITED_BYTES)?;
-    for key in keys.strings().filter(|key| key.as_ref() != LOG_KEY) {
+    let mut by_key = Vec::new();
+    let mut valid_from = start_index;
+    let mut valid_through = Index::MAX;
+    for key in &keys {
         let list = get::read_list(reader, options, key)?;
-        let is_unchanged =
-            matches!(list.end, Answer::EndOfValues { last_write, .. } if last_write.index <= start_index);
-        if !is_unchanged {
-            lists.state_index = None;
-        }
+        let Answer::EndOfValues { last_write, freshness, .. } = list.end else {
+            return Err(Failure::Failed(format!("expected a list, got {}", list.end)));
+        };
+        valid_from = valid_from.max(last_write.index);
+        valid_through = valid_through.min(freshness.applied);
 
-        lists.by_key.push((key.clone(), list.strings().cloned().collect()));
-        progress.show(format_args!("{} read", pluralize(lists.by_key.len(), "key")));
+        by_key.push((key.clone(), list.strings().cloned().collect()));
+        progress.show(format_args!("{} read", pluralize(by_key.len(), "key")));
     }
-    Ok(lists)
+
+    // A later state than that of the start may also have further keys.
+    let is_one_state = valid_from == start_index || (valid_from <= valid_through && read_list_keys(reader)? == keys);
+    Ok(Lists { by_key, state_index: is_one_state.then_some(valid_from) })
+}
+
+fn read_list_keys(reader: &mut PageReader) -> Result<Vec<Arc<str>>, Failure> {
+    let keys = reader.read_keys(UNLIMITED_BYTES)?;
+    Ok(keys.strings().filter(|key| key.as_ref() != LOG_KEY).cloned().collect())
 }
 
 fn read_applied_index(reader: &mut PageReader) -> Result<Index, Failure> {

@@ -60,7 +60,9 @@ const RESTORE_HELP: &str = "follow \"Restore\" in client/docs/backup.md";
 type ListLengths = BTreeMap<Arc<str>, u64>;
 
 fn choose_action(arguments: &Arguments) -> Action {
-    if arguments.has("--check") { Action::Standalone(check) } else { Action::WithCluster(run) }
+    // A directory gets its error without a search for the cluster, which is then usually stopped.
+    let is_directory = arguments.positional.iter().any(|path| path != "-" && Path::new(path).is_dir());
+    if arguments.has("--check") || is_directory { Action::Standalone(check) } else { Action::WithCluster(run) }
 }
 
 fn check(_options: &Options, arguments: &Arguments) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use crate::common::client_harness::{
     LEADER_STATUS, MockNode, assert_failure, assert_success, client_command, closed_pipe, reply_line, run_client,
     unused_address, utf8,
 };
-use crate::common::{TempDir, TestCluster};
+use crate::common::{TempDir, TestCluster, binary_path, clean_command};
 
 fn client(cluster: &TestCluster, arguments: &[&str]) -> Output {
     run_client(&[&cluster.peer_list()], arguments)
@@ -172,15 +172,13 @@ fn usual_slips_lead_to_the_right_command() {
         (&["dump"], 2, "did you mean export?"),
         (&["restore"], 2, "did you mean import?"),
     ] {
-        assert_failure(&run_client(&[&unused_address()], arguments), exit_code, &[advice]);
+        assert_failure(&clean_command(&binary_path("client")).args(arguments).output().unwrap(), exit_code, &[advice]);
     }
 }
 
 #[test]
 #[cfg(target_os = "linux")] // ulimit -v
 fn endless_file_is_refused() {
-    use crate::common::{binary_path, clean_command};
-
     let long_text = "é".repeat(10_000);
     for (lines, problem) in [
         ("yes 'value \"x\"'".to_string(), "line 2: the key \"a\" exceeds a limit"),
@@ -267,29 +265,30 @@ fn restart_does_not_hide_that_the_log_was_cut_off() {
     }
 }
 
-/// Returns a leader on which a client writes a string, and then the key `a`, during each of the first `busy_reads`
-/// reads of that key.
-fn leader_with_writer(busy_reads: u64) -> MockNode {
+/// Returns a leader with the keys `a` and `b`. Before each of the first `busy_reads` reads of `busy_key`, a client
+/// appends a string, and then writes that key.
+fn leader_with_writer(busy_key: &'static str, busy_reads: u64) -> MockNode {
     let mut applied = 2;
     let mut reads = 0;
 
     MockNode::with_status(LEADER_STATUS, move |request| {
-        let lines = match request {
-            "keys" => format!("key \"a\" values=1\nend-of-keys applied={applied} heard=0.001"),
-            "get \"a\"" => {
-                reads += 1;
-                if reads <= busy_reads {
-                    applied += 2;
-                }
-                let end = format!("end-of-values next=2 total=1 changed={applied}@1 applied={applied} heard=0.001");
-                format!("value \"é{applied}\"\n{end}")
-            }
-            _ => {
-                // One more string arrives after the last read of the key.
-                let last = applied + 1;
-                let strings: String = (1..=last).step_by(2).map(|index| format!("{index}@1 \"s\"\n")).collect();
-                format!("{strings}end next={} commit={last}", last + 1)
-            }
+        let is_busy_key = request == format!("get \"{busy_key}\"");
+        reads += u64::from(is_busy_key);
+        if is_busy_key && reads <= busy_reads {
+            applied += 2;
+        }
+
+        let freshness = format!("applied={applied} heard=0.001");
+        let lines = if request == "keys" {
+            format!("key \"a\" values=1\nkey \"b\" values=1\nend-of-keys {freshness}")
+        } else if request == "log" {
+            // One more string arrives after the last read of a key.
+            let last = applied + 1;
+            let strings: String = (1..=last).step_by(2).map(|index| format!("{index}@1 \"s\"\n")).collect();
+            format!("{strings}end next={} commit={last}", last + 1)
+        } else {
+            let changed = if is_busy_key { applied } else { 1 };
+            format!("value \"é{changed}\"\nend-of-values next=2 total=1 changed={changed}@1 {freshness}")
         };
         reply_line(&lines)
     })
@@ -297,12 +296,16 @@ fn leader_with_writer(busy_reads: u64) -> MockNode {
 
 #[test]
 fn export_of_a_busy_cluster_has_one_state_or_a_warning() {
-    let leader = leader_with_writer(3);
-    let output = run_client(&[&leader.address], &["export"]);
-    assert_eq!(data_lines(&output), format!("{}key \"a\"\nvalue \"é8\"\n", "string \"s\"\n".repeat(4)));
+    let export = |busy_key, busy_reads| run_client(&[&leader_with_writer(busy_key, busy_reads).address], &["export"]);
+    let state = |strings, a, b| {
+        format!("{}key \"a\"\nvalue \"é{a}\"\nkey \"b\"\nvalue \"é{b}\"\n", "string \"s\"\n".repeat(strings))
+    };
 
-    let leader = leader_with_writer(4);
-    let output = run_client(&[&leader.address], &["export"]);
+    // `b` is read after the write to `a`, but `a` may have changed before the write to `b`.
+    assert_eq!(data_lines(&export("a", 9)), state(2, 4, 1));
+    assert_eq!(data_lines(&export("b", 3)), state(4, 1, 8));
+
+    let output = export("b", 4);
     assert_eq!(output.status.code(), Some(3), "{output:?}");
     assert!(utf8(&output.stderr).contains("from different moments; pause the writers, or use `client export DIR`"));
     assert!(utf8(&output.stdout).ends_with("value \"é10\"\nend\n"), "{output:?}");
