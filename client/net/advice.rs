@@ -155,12 +155,7 @@ fn size_mismatch_help(
 /// lost data or has a conflicting log.
 fn data_loss_help(options: &Options, statuses: &[&NodeStatus]) -> Option<String> {
     let problem = describe_data_loss(statuses)?;
-    let where_to_look = if statuses.iter().any(|status| status.has_missing_entry()) {
-        "\"A missing entry\" in client/docs/data.md".to_string()
-    } else {
-        format!("`{}`", options.client_command("status"))
-    };
-    Some(format!("help: {problem}; see {where_to_look}"))
+    Some(format!("help: {problem}; see `{}`", options.client_command("status")))
 }
 
 /// Describes the nodes that have lost data or have a conflicting log. These nodes cannot fully take part in elections
