@@ -8,6 +8,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
 use raft_lab::export::{Import, ParseError};
 use raft_lab::session::changes::WINDOW;
@@ -37,7 +39,8 @@ and terms.
 
 Nothing is written if the file is cut off or has an invalid line, or if the
 cluster has other data. After an interruption, run the same command again.
-Nothing is written twice, even if the first command is still running.
+Nothing is written twice, even if the first command is still running. At the
+end, the command fails unless the cluster has exactly the data of the file.
 
 Options:
   --check   Only check the file. This needs no cluster
@@ -54,6 +57,9 @@ client/docs/backup.md has the steps, also for Docker.
 
 /// A pipe can be endless. A regular file has no limit, so that every export can be imported.
 const MAX_STREAM_GIB: u64 = 2;
+/// The nodes have no write that applies only to an empty cluster. So an import of another file may have found the
+/// cluster empty too, and be about to write. This is how long its first write may take to be noticed.
+const RIVAL_DELAY: Duration = Duration::from_millis(500);
 const RESTORE_HELP: &str = "follow \"Restore\" in client/docs/backup.md";
 
 /// The length of each key's list, including [`LOG_KEY`] if there are strings.
@@ -74,7 +80,10 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let import = read_file(arguments)?;
     let mut reader = PageReader::with_target(options, Target::Leader);
     reader.failure_hint = None;
+
+    // Connect now, so that the first write follows the check at once.
     let mut writer = Writer::new(options, Target::Leader);
+    writer.connect()?;
 
     // Data in the cluster is acceptable only if an import of this file has begun.
     let mut next = Session { client: import.session(), seq: 1 };
@@ -98,7 +107,10 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         format!("imported {}", describe_contents(&import))
     };
 
-    // Other clients may have written meanwhile, such as an import of another file.
+    // Other clients may have written meanwhile.
+    if written_count > 0 {
+        thread::sleep(RIVAL_DELAY);
+    }
     let has_same_lengths = read_lengths(&mut reader)? == lengths_in(&import);
     if !has_same_lengths || !has_same_values(&mut reader, options, &import)? {
         return Err(Failure::Failed(format!(

@@ -74,6 +74,12 @@ impl Writer {
         Writer { changes: Changes::independent(), ..Writer::new(options, target) }
     }
 
+    /// Waits until the writer is connected to the leader. Otherwise the first change does that.
+    pub fn connect(&mut self) -> Result<(), Failure> {
+        self.connection.leader_status()?;
+        Ok(())
+    }
+
     /// Writes one change, and waits until it is committed. Returns the id of its log entry. The id is `None` if the
     /// change had to be retried and the store no longer has the id from the first attempt.
     pub fn write(&mut self, change: Change) -> Result<Option<EntryId>, Failure> {

@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Output, Stdio};
+use std::time::{Duration, Instant};
 
 use crate::common::client_harness::{
     LEADER_STATUS, MockNode, assert_failure, assert_success, client_command, closed_pipe, reply_line, run_client,
@@ -135,15 +136,19 @@ fn import_refuses_a_bad_file_and_a_cluster_with_data() {
     assert_eq!(data_lines(&client(&cluster, &["export"])), "string \"SET 5\"\nkey \"a\"\n");
 }
 
+/// The other import has found the cluster empty too, and writes 0.1 s later.
 #[test]
-fn import_fails_if_another_import_has_replaced_a_value() {
-    let mut is_empty = true;
-    let leader = MockNode::with_status(LEADER_STATUS, move |request| match request {
-        "keys" if is_empty => reply_line("end-of-keys applied=1 heard=0.001"),
-        "keys" => reply_line("key \"é\" values=1\nend-of-keys applied=3 heard=0.001"),
-        "get \"é\"" => reply_line("value \"dog\"\nend-of-values next=2 total=1 changed=3@1 applied=3 heard=0.001"),
+fn import_fails_if_another_import_replaces_a_value() {
+    let mut written_at: Option<Instant> = None;
+    let leader = MockNode::with_status(LEADER_STATUS, move |request| match (request, written_at) {
+        ("keys", None) => reply_line("end-of-keys applied=1 heard=0.001"),
+        ("keys", Some(_)) => reply_line("key \"é\" values=1\nend-of-keys applied=3 heard=0.001"),
+        ("get \"é\"", Some(time)) => {
+            let value = if time.elapsed() < Duration::from_millis(100) { "cat" } else { "dog" };
+            reply_line(&format!("value \"{value}\"\nend-of-values next=2 total=1 changed=3@1 applied=3 heard=0.001"))
+        }
         _ => {
-            is_empty = false;
+            written_at.get_or_insert_with(Instant::now);
             reply_line("ok 2@1")
         }
     });
