@@ -177,7 +177,7 @@ fn usual_slips_lead_to_the_right_command() {
         (&["dump"], 2, "did you mean export?"),
         (&["restore"], 2, "did you mean import?"),
     ] {
-        assert_failure(&clean_command(&binary_path("client")).args(arguments).output().unwrap(), exit_code, &[advice]);
+        assert_failure(&clean_command(binary_path("client")).args(arguments).output().unwrap(), exit_code, &[advice]);
     }
 }
 
