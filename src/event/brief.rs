@@ -20,6 +20,7 @@ impl Event {
     }
 }
 
+#[cfg(feature = "client")]
 impl EventKind {
     /// Returns true for the START and PEER lines that only a screen with `MARKS=off` has.
     pub(crate) fn shows_marks_off(&self) -> bool {
