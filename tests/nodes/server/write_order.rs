@@ -138,13 +138,15 @@ fn writes_that_wait_for_majority_leave_connections_for_other_requests() {
         let web = WebServer::start(&cluster, &["--timeout", "600"]);
         let _waiting: Vec<TcpStream> = (0..MAX_CONNECTIONS).map(|_| send_write(&web, leader, path, "ä")).collect();
 
-        // A busy machine can delay the rejection of the surplus writes.
-        wait_until("the page is served", || web.get(1, "/").status, |status| *status == 200);
-        web.get(leader, "/admin/status").expect_status(200);
-        web.get(leader, "/keys?consistency=local").expect_status(200);
+        // On a busy machine, the surplus writes can hold their connections for a moment, also after the first answer.
+        for (node, path) in [(1, "/"), (leader, "/admin/status"), (leader, "/keys?consistency=local")] {
+            wait_until(&format!("{path} is served"), || web.get(node, path).status, |status| *status == 200);
+        }
 
-        let response = web.post(leader, path, &put("ö")).expect_status(503);
-        assert!(response.error().starts_with("not written: 64 other writes are waiting"), "{}", response.body);
+        let write = || web.post(leader, path, &put("ö")).expect_status(503);
+        let response = wait_until("the write gets a connection", write, |response| {
+            response.error().starts_with("not written: 64 other writes are waiting")
+        });
         assert!(response.body.contains(r#""may_still_happen":false"#), "{}", response.body);
     }
 }
