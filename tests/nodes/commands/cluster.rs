@@ -212,7 +212,8 @@ pty.spawn(['sh', '-c', 'set -m; \"$0\" \"$@\"; bg; sleep 1; jobs; fg'] + sys.arg
     let mut command = clean_command("python3");
     command.args(["-c", JOB_CONTROL_SCRIPT, &binary_path("client")]);
     let mut cluster = ClusterProcess::start_with(command, 1);
-    cluster.wait_for_line(&["candidate -> leader"]);
+    // Each line makes the client read the terminal. If Ctrl-Z came just before such a read, `bg` would stop it again.
+    cluster.wait_for_line(&["COMMIT     1@1 no-op"]);
     cluster.send_command("\x1a"); // Ctrl-Z
     cluster.wait_for_line(&["[1]", "Running"]);
     cluster.send_command("stop 1");
