@@ -299,7 +299,7 @@ fn describe(request: &Request) -> String {
         Request::Log { .. } => "log".to_string(),
         Request::Readmit { node } => format!("readmit {node}"),
         Request::Session => "session".to_string(),
-        Request::LastSeq { .. } => "last-seq".to_string(),
+        Request::LastSeq { .. } => "seq".to_string(),
         Request::Status => "status".to_string(),
         Request::Disk => "disk".to_string(),
         Request::Watch { .. } => "watch".to_string(),

@@ -8,7 +8,7 @@ const REQUESTS: &[&str] = &[
     "append \"x\"",
     "append 17-9f3a01c2d4e5f607 5 \"x\"",
     "session",
-    "last-seq 17-9f3a01c2d4e5f607",
+    "seq 17-9f3a01c2d4e5f607",
     "log",
     "log from=5",
     "log local",
@@ -61,7 +61,7 @@ const ANSWERS: &[&str] = &[
     "error session-gap expected 4 the request before it is missing",
     "error busy",
     "session 17-9f3a01c2d4e5f607",
-    "last-seq 0",
+    "seq 0",
     "2@1 \"SET 5\"",
     "end next=6 commit=9",
     "value \"cat\"",
@@ -111,7 +111,7 @@ fn round_trip_answer(line: &str) -> Option<String> {
 fn requests_round_trip_and_other_lines_are_rejected() {
     let round_trip = |line: &str| {
         let request = Request::decode(line).map_err(|error| {
-            assert!(error.0.len() < 220 && !error.0.contains('\n'), "an error must be one short line: {error}");
+            assert!(error.0.len() < 200 && !error.0.contains('\n'), "an error must be one short line: {error}");
         });
         let mut out = String::new();
         request.ok()?.encode(&mut out);
@@ -161,13 +161,13 @@ fn errors_name_the_unknown_command_or_invalid_field() {
     for (line, expected) in [
         (
             "foo bar",
-            "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, last-seq, log, status, disk, watch, readmit, fault, faults, heal-on-close, timers, cluster, help or hello",
+            "error unknown-command \"foo\": expected append, put, append-to, get, keys, session, seq, log, status, disk, watch, readmit, fault, faults, heal-on-close, timers, cluster, help or hello",
         ),
         ("timers now", "error bad-request timers: expected the end of the line, found \" now\""),
         ("log 5", "error bad-request log: expected from=, found \"5\""),
         (
             "",
-            "error bad-request expected append, put, append-to, get, keys, session, last-seq, log, status, disk, watch, readmit, fault, faults, heal-on-close, timers, cluster, help or hello, found nothing",
+            "error bad-request expected append, put, append-to, get, keys, session, seq, log, status, disk, watch, readmit, fault, faults, heal-on-close, timers, cluster, help or hello, found nothing",
         ),
     ] {
         let actual = Request::decode(line).map_err(|error| encode(&Answer::for_invalid_request(line, &error)));
