@@ -164,9 +164,10 @@ fn read_cluster(options: &Options, progress: &ProgressLine) -> Result<Export, Fa
 
     let mut lists = read_lists(&mut reader, options, progress)?;
     for _ in 0..MAX_REREADS {
-        if lists.state_index.is_none() {
-            lists = read_lists(&mut reader, options, progress)?;
+        if lists.state_index.is_some() {
+            break;
         }
+        lists = read_lists(&mut reader, options, progress)?;
     }
 
     let mut export = Export::default();
