@@ -21,6 +21,7 @@ use raft_lab::wire::client::NodeStatus;
 
 use crate::commands::append::report_early_end;
 use crate::commands::log;
+use crate::net::Config;
 use crate::net::cluster_connection::ClusterConnection;
 use crate::net::connection::Connection;
 use crate::net::writer::Writer;
@@ -75,16 +76,16 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         }
     }
 
-    let mut writer = Writer::new(options, Target::Leader);
+    let mut writer = Writer::new(&options.net_config(), Target::Leader);
     append_samples(&mut writer, pause)?;
     print_next_steps(options)
 }
 
 /// Waits for a leader. Suppresses the progress messages, because it is normal for a new cluster to have no leader.
 fn wait_for_leader(options: &Options) -> Result<NodeStatus, Failure> {
-    let mut connection = ClusterConnection::new(options, Target::Leader);
-    connection.is_quiet = true;
-    connection.leader_status()
+    let config = Config::quiet(&options.cluster, options.timeout);
+    let status = ClusterConnection::new(&config, Target::Leader).leader_status()?;
+    Ok(status)
 }
 
 /// Appends the sample strings one by one, and pauses after each. After a failure, reports how many were appended.
@@ -109,7 +110,8 @@ fn append_samples(writer: &mut Writer, pause: Duration) -> Result<(), Failure> {
 /// cluster no longer remembers the ID from the first attempt.
 fn announce_and_append(writer: &mut Writer, text: &str) -> Result<Option<EntryId>, Failure> {
     print_line(format_args!("append {}", quote(text)))?;
-    writer.write(Change::Append(text.into()))
+    let entry_id = writer.write(Change::Append(text.into()))?;
+    Ok(entry_id)
 }
 
 /// Prints `cause` and the number of appended strings. The returned failure only carries the exit code: 0 if all strings

@@ -156,11 +156,13 @@ struct Lists {
 
 /// Reads the lists until they are those of one moment, and then the strings up to that moment.
 fn read_cluster(options: &Options, progress: &ProgressLine) -> Result<Export, Failure> {
-    let mut reader = PageReader::with_target(options, Target::Leader);
-    reader.failure_hint = Some("If the cluster has failed, see \"Rebuild the cluster\" in client/docs/data.md");
+    let mut config = options.net_config();
     if may_share_output() {
-        reader.wait_quietly();
+        config.on_wait = None;
     }
+
+    let mut reader = PageReader::new(&config, Target::Leader);
+    reader.alternative = Some("If the cluster has failed, see \"Rebuild the cluster\" in client/docs/data.md");
 
     let mut lists = read_lists(&mut reader, options, progress)?;
     for _ in 0..MAX_REREADS {

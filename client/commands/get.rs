@@ -10,9 +10,10 @@ use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::Answer;
 
 use crate::commands::log;
-use crate::net::pagination::{CHANGING_LIST_HELP, PageReader, ResponsePage, UNLIMITED_BYTES, local_read_help};
+use crate::net::pagination::{CHANGING_LIST_HELP, PageReader, ResponsePage, UNLIMITED_BYTES};
+use crate::terminal::options::local_read_help;
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::output::{Failure, print, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "get [OPTIONS] KEY",
@@ -32,18 +33,24 @@ Options:
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let key = parse_key(arguments)?;
-    let mut page_reader = PageReader::new(options, arguments)?;
+    let mut page_reader = options.reader(arguments)?;
 
     if key == LOG_KEY {
         // This key holds the replicated log, which may be long. Print it page by page instead of reading it all first.
-        return log::read_from(&mut page_reader, 1, ResponsePage::print_strings);
+        return log::read_from(&mut page_reader, 1, print_strings);
     }
 
     let list = read_list(&mut page_reader, options, &Arc::from(key))?;
     if list.items.is_empty() {
         print_stderr(format_args!("-- {} has an empty list\n", quote(key)));
     }
-    list.print_strings()
+    print_strings(&list)
+}
+
+/// Prints each item as a quoted string on its own line, such as `"cat"`.
+fn print_strings(page: &ResponsePage) -> Result<(), Failure> {
+    let output: String = page.strings().map(|text| quote(text) + "\n").collect();
+    print(&output)
 }
 
 /// Reads the whole list of a key, which must exist.

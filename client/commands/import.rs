@@ -78,11 +78,10 @@ fn check(_options: &Options, arguments: &Arguments) -> Result<(), Failure> {
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     let import = read_file(arguments)?;
-    let mut reader = PageReader::with_target(options, Target::Leader);
-    reader.failure_hint = None;
+    let mut reader = PageReader::new(&options.net_config(), Target::Leader);
 
     // Connect now, so that the first write follows the check at once.
-    let mut writer = Writer::new(options, Target::Leader);
+    let mut writer = Writer::new(&options.net_config(), Target::Leader);
     writer.connect()?;
 
     // Data in the cluster is acceptable only if an import of this file has begun.

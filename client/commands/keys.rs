@@ -1,8 +1,9 @@
 //! `client keys`: lists all keys and the length of each key's list.
 
-use crate::net::pagination::{PageReader, UNLIMITED_BYTES, local_read_help};
+use crate::net::pagination::UNLIMITED_BYTES;
+use crate::terminal::options::local_read_help;
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::output::{Failure, print, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "keys [OPTIONS]",
@@ -27,11 +28,11 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("keys")?;
 
     // A node sends the keys in chunks called pages. `read_keys` fetches all of them.
-    let mut page_reader = PageReader::new(options, arguments)?;
+    let mut page_reader = options.reader(arguments)?;
     let keys = page_reader.read_keys(UNLIMITED_BYTES)?;
 
     if keys.items.is_empty() {
         print_stderr("-- there are no keys yet\n");
     }
-    keys.print()
+    print(&keys.to_text())
 }

@@ -13,10 +13,11 @@ use raft_lab::session::log_reader::{LogReader, ReadOutcome};
 use raft_lab::types::{EntryId, Index, MAX_NUMBER};
 use raft_lab::wire::client::{Answer, Request};
 
-use crate::net::pagination::{PageReader, ResponsePage, local_read_help};
+use crate::net::pagination::{PageReader, ResponsePage};
 use crate::net::status::time_without_quorum;
+use crate::terminal::options::local_read_help;
 use crate::terminal::options::{Action, Arguments, Command, Options};
-use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::output::{Failure, print, print_stderr};
 
 pub const COMMAND: Command = Command {
     usage: "log [OPTIONS]",
@@ -56,7 +57,7 @@ enum NextPage {
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("log")?;
     let from = arguments.number("--from", 1, MAX_NUMBER)?.unwrap_or(1);
-    let mut page_reader = PageReader::new(options, arguments)?;
+    let mut page_reader = options.reader(arguments)?;
 
     if arguments.has("--follow") {
         page_reader.enable_follow_mode();
@@ -65,7 +66,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         }
         follow(&mut page_reader, from)
     } else {
-        read_from(&mut page_reader, from, ResponsePage::print)
+        read_from(&mut page_reader, from, |page| print(&page.to_text()))
     }
 }
 
@@ -145,7 +146,7 @@ fn follow(page_reader: &mut PageReader, from: Index) -> Result<(), Failure> {
             && !page.items.is_empty()
         {
             stale_check_at = next_stale_check_time(started_at);
-            page.print()?;
+            print(&page.to_text())?;
             last_warning = None;
             continue;
         }
@@ -190,7 +191,7 @@ fn check_for_stale_copy(page_reader: &mut PageReader, next_page: &NextPage) -> R
 /// Finds the first entry that contains exactly `wanted_text`, and formats it as `client log` does. Searches only the
 /// first page of the log. `client demo` uses this to find out whether it has run before.
 pub fn find_entry(options: &Options, wanted_text: &str) -> Result<Option<String>, Failure> {
-    let mut page_reader = PageReader::new(options, &Arguments::default())?;
+    let mut page_reader = options.reader(&Arguments::default())?;
     let page = page_reader.read_page(&Request::Log { from: 1, local: false })?;
 
     for item in &page.items {

@@ -4,7 +4,6 @@ use raft_lab::session::change::Change;
 use raft_lab::types::WriteKind;
 
 use crate::commands::append::write_changes;
-use crate::net::writer::Writer;
 use crate::terminal::options::{Action, Arguments, Command, Options, looks_like_option, reject_option_like_words};
 use crate::terminal::output::Failure;
 use crate::terminal::shell::quote_word;
@@ -58,7 +57,7 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     }
 
     let change = Change::write(WriteKind::Put, key, values.iter().map(String::as_str));
-    let writer = Writer::from_arguments(options, arguments)?;
+    let writer = options.writer(arguments)?;
     write_changes(writer, vec![change])
 }
 

@@ -18,10 +18,13 @@ use raft_lab::types::{EntryId, NodeId};
 use raft_lab::wire::client::{Answer, ErrorCode, Request};
 
 use crate::net::cluster_connection::ClusterConnection;
-use crate::net::faults::parse_node;
+use crate::net::error::Error;
+use crate::net::node_list::parse_node;
 use crate::net::status::is_connected_to;
+use crate::terminal::advice::describe_error;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, print_line, print_stderr};
+use crate::terminal::runner::Runner;
 
 pub const COMMAND: Command = Command {
     usage: "readmit N",
@@ -51,9 +54,9 @@ fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
         let count = arguments.positional.len();
         return Err(Failure::Usage(format!("readmit expects one node, like 3 or node_3, got {count} arguments")));
     };
-    let node = parse_node(options, "readmit", node_word)?;
+    let node = parse_node(&options.cluster, "readmit", node_word).map_err(|error| options.usage_error(error))?;
 
-    let connection = ClusterConnection::new(options, Target::Leader);
+    let connection = ClusterConnection::new(&options.net_config(), Target::Leader);
     let mut readmission = Readmission { node, connection, may_be_committed: false, link: LeaderLink::Unknown };
     let success_message = readmission.repeat_until_trusted()?;
     print_line(success_message)
@@ -125,7 +128,7 @@ impl Readmission {
             self.may_be_committed = true;
         }
 
-        let reply = result.map_err(|failure| self.explain_failure(failure))?;
+        let reply = result.map_err(|error| self.explain_failure(&error))?;
         // `end` is the last line of a reply, and here its only line.
         match reply.end {
             Answer::Appended(entry_id) => Ok(Decision::Readmitted(entry_id)),
@@ -147,7 +150,7 @@ impl Readmission {
     /// Updates `self.link` from the leader's status. If the link is missing, tells the user, but only once while the
     /// leader stays the same.
     fn update_link(&mut self) -> Result<(), Failure> {
-        let status = self.connection.leader_status().map_err(|failure| self.explain_failure(failure))?;
+        let status = self.connection.leader_status().map_err(|error| self.explain_failure(&error))?;
         let node = self.node;
         let leader = status.node;
 
@@ -165,15 +168,15 @@ impl Readmission {
     }
 
     /// Rewords a failed request, such as a timeout, to say what it means for the readmission.
-    fn explain_failure(&self, failure: Failure) -> Failure {
-        let Failure::Failed(reason) = failure else { return failure };
+    fn explain_failure(&self, error: &Error) -> Failure {
+        let reason = describe_error(error);
         let node = self.node;
 
         // If the leader still answers, the time has run out because the node has not connected.
         if let LeaderLink::Missing { leader } = self.link
             && self.connection.is_answering()
         {
-            let start_hint = self.connection.options.runner().start_hint(&[node]);
+            let start_hint = Runner::infer(&self.connection.config.cluster).start_hint(&[node]);
             return Failure::Failed(format!(
                 "cannot readmit {node}: it is not connected to the leader, {leader}\nhelp: {start_hint}, then try again"
             ));

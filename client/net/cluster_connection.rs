@@ -19,17 +19,16 @@ use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::session::route::{Route, Step};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
-use crate::net::connection::Connection;
-use crate::net::explain;
-use crate::net::status::connect_with_status;
-use crate::os::thread::start_thread;
-use crate::terminal::options::{Audience, Options};
-use crate::terminal::output::{Failure, print_stderr};
+use super::config::Config;
+use super::connection::{Connection, start_request_thread};
+use super::error::Error;
+use super::explain;
+use super::status::connect_with_status;
 
-/// The time after which the client prints why it is waiting, so that it does not appear to hang.
+/// The time after which the client reports why it is waiting, so that it does not appear to hang.
 const REPORT_DELAY: Duration = Duration::from_secs(1);
-/// The time for which the reason for a wait must stay the same before it is printed. This hides transient reasons, such
-/// as "no answer yet from the leader" at the end of an election.
+/// The time for which the reason for a wait must stay the same before it is reported. This hides transient reasons,
+/// such as "no answer yet from the leader" at the end of an election.
 const WAIT_REASON_DEBOUNCE: Duration = Duration::from_millis(400);
 /// The interval at which the client checks for probe results while it waits for a reply. It must poll, because a thread
 /// cannot block on a socket and a channel at the same time.
@@ -39,7 +38,7 @@ const MAY_COMMIT_WARNING: &str = "the request may still be committed, even if yo
 
 /// A connection to the node that can serve the requests: the leader, or the node that the user has selected.
 pub struct ClusterConnection {
-    pub options: Options,
+    pub config: Config,
     pub route: Route<Connection>,
     /// The times passed to `route` are relative to this instant.
     created_at: Instant,
@@ -48,22 +47,18 @@ pub struct ClusterConnection {
     probe_sender: Sender<FinishedProbe>,
     finished_probes: Receiver<FinishedProbe>,
 
-    /// If set, no progress messages are printed.
-    pub is_quiet: bool,
     progress: ProgressMessages,
 
     /// If set, requests never time out.
     pub retries_forever: bool,
     /// If set, requests time out at this time at the latest. For a caller that has used up a part of the timeout.
     pub deadline: Option<Instant>,
-    /// The outcome of the last request that timed out, such as `no leader was found`.
-    pub timeout_outcome: Option<String>,
 }
 
-/// What the user has been told about the current request, and what is about to be printed.
+/// What the user has been told about the current request, and what is about to be reported.
 #[derive(Default)]
 struct ProgressMessages {
-    printed: BTreeSet<String>,
+    reported: BTreeSet<String>,
     /// The current reason why the request is waiting, such as `no leader found yet`.
     reason: String,
     reason_changed_at: Duration,
@@ -77,19 +72,17 @@ struct FinishedProbe {
 
 impl ClusterConnection {
     /// `target` says which nodes may serve the requests. Does not connect yet.
-    pub fn new(options: &Options, target: Target) -> ClusterConnection {
+    pub fn new(config: &Config, target: Target) -> ClusterConnection {
         let (probe_sender, finished_probes) = channel();
         ClusterConnection {
-            options: options.clone(),
-            route: Route::new(&options.cluster, target, options.timeout, Duration::ZERO),
+            config: config.clone(),
+            route: Route::new(&config.cluster, target, config.timeout, Duration::ZERO),
             created_at: Instant::now(),
             probe_sender,
             finished_probes,
-            is_quiet: options.audience != Audience::Terminal,
             progress: ProgressMessages::default(),
             retries_forever: false,
             deadline: None,
-            timeout_outcome: None,
         }
     }
 
@@ -124,7 +117,7 @@ impl ClusterConnection {
     }
 
     /// Runs the exchange until it has an outcome. Fails on timeout, or if every node would reject the request.
-    pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
+    pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Error> {
         loop {
             while let Ok(finished) = self.finished_probes.try_recv() {
                 self.on_probe_finished(finished);
@@ -155,16 +148,14 @@ impl ClusterConnection {
                         continue;
                     }
 
-                    let error = explain::timeout_error(&self.route, &self.options);
-                    self.timeout_outcome = Some(error.outcome);
-                    return Err(Failure::Failed(error.message));
+                    return Err(explain::give_up_error(&self.route, &self.config));
                 }
             }
         }
     }
 
     /// Returns the next outcome if its reply has already arrived. Does not wait.
-    pub fn try_receive<E: Exchange>(&mut self, exchange: &mut E) -> Result<Option<E::Outcome>, Failure> {
+    pub fn try_receive<E: Exchange>(&mut self, exchange: &mut E) -> Result<Option<E::Outcome>, Error> {
         let Some(connection) = self.route.connection() else { return Ok(None) };
 
         let received = if connection.has_line() { connection.receive(POLL_INTERVAL).map(Some) } else { Ok(None) };
@@ -172,14 +163,14 @@ impl ClusterConnection {
     }
 
     /// Waits until a node reports that it is the leader, and returns its status.
-    pub fn leader_status(&mut self) -> Result<NodeStatus, Failure> {
+    pub fn leader_status(&mut self) -> Result<NodeStatus, Error> {
         let is_status_of_leader = |answer: &Answer| matches!(answer, Answer::Status(status) if status.leads());
         let mut request = IdempotentRequest::new(Request::Status, is_status_of_leader);
 
         let last_line = self.run(&mut request)?.end;
         match last_line {
             Answer::Status(status) => Ok(*status),
-            other => Err(Failure::Failed(format!("expected a status, got {other}"))),
+            other => Err(Error::new(format!("expected a status, got {other}"))),
         }
     }
 
@@ -194,12 +185,12 @@ impl ClusterConnection {
         &mut self,
         received: Result<Option<Answer>, NoAnswer>,
         exchange: &mut E,
-    ) -> Result<Option<E::Outcome>, Failure> {
+    ) -> Result<Option<E::Outcome>, Error> {
         let now = self.tick();
         match received {
             Ok(Some(answer)) => {
                 let result = self.route.on_reply(now, answer, exchange);
-                result.map_err(|rejection| Failure::Failed(explain::rejection_error(&self.route, &rejection)))
+                result.map_err(|rejection| explain::rejection_error(&self.route, &rejection))
             }
             Ok(None) => {
                 // Even a part of a line shows that the node is still answering.
@@ -237,7 +228,7 @@ impl ClusterConnection {
     fn start_probe(&mut self, probe: Probe) {
         let sender = self.probe_sender.clone();
         let probe_for_thread = probe.clone();
-        let spawned = start_thread("probe", move || {
+        let spawned = start_request_thread("probe", move || {
             let result = run_probe(&probe_for_thread);
             // The send fails if the result is no longer wanted.
             let _ = sender.send(FinishedProbe { probe: probe_for_thread, result });
@@ -262,15 +253,15 @@ fn run_probe(probe: &Probe) -> Result<ProbeReply<Connection>, NoAnswer> {
 
 // Progress messages.
 impl ClusterConnection {
-    /// Prints the reason for a long wait, and warns if the request may still be committed after an interruption. Each
-    /// message is printed at most once per request.
+    /// Reports the reason for a long wait, and warns if the request may still be committed after an interruption. Each
+    /// message is reported at most once per request.
     fn report_waiting(&mut self, exchange: &impl Exchange) {
         let now = self.tick();
         if !self.is_wait_worth_reporting(now) {
             return;
         }
 
-        let reason = explain::wait_reason(&self.route, &self.options.cluster);
+        let reason = explain::wait_reason(&self.route, &self.config.cluster);
         if reason != self.progress.reason {
             self.progress.reason = reason.clone();
             self.progress.reason_changed_at = now;
@@ -280,36 +271,38 @@ impl ClusterConnection {
             return;
         }
 
-        let is_first_message = self.progress.printed.is_empty();
+        let is_first_message = self.progress.reported.is_empty();
         let suffix = if is_first_message { self.timeout_note() } else { String::new() };
-        self.print_once(reason, &suffix);
+        self.report_once(reason, &suffix);
         if exchange.may_be_committed() {
-            self.print_once(MAY_COMMIT_WARNING.to_string(), "");
+            self.report_once(MAY_COMMIT_WARNING.to_string(), "");
         }
     }
 
     fn is_wait_worth_reporting(&self, now: Duration) -> bool {
         let waited = self.route.waited(now);
-        // Start tracking the reason one debounce period early, so that it can be printed at `REPORT_DELAY`.
+        // Start tracking the reason one debounce period early, so that it can be reported at `REPORT_DELAY`.
         let is_long_wait = waited >= REPORT_DELAY - WAIT_REASON_DEBOUNCE;
-        let has_time_left = waited < self.options.timeout;
+        let has_time_left = waited < self.config.timeout;
 
-        !self.is_quiet && is_long_wait && has_time_left && !self.is_answering()
+        self.config.on_wait.is_some() && is_long_wait && has_time_left && !self.is_answering()
     }
 
     fn timeout_note(&self) -> String {
         if self.retries_forever {
             "; waiting until Ctrl-C".to_string()
         } else {
-            format!("; waiting up to {} s", self.options.timeout.as_secs_f64())
+            format!("; waiting up to {} s", self.config.timeout.as_secs_f64())
         }
     }
 
-    /// Prints `message` and `suffix`, unless `message` has already been printed for the current request.
-    fn print_once(&mut self, message: String, suffix: &str) {
-        if !self.progress.printed.contains(&message) {
-            print_stderr(format_args!("client: {message}{suffix}\n"));
-            self.progress.printed.insert(message);
+    /// Reports `message` and `suffix`, unless `message` has already been reported for the current request.
+    fn report_once(&mut self, message: String, suffix: &str) {
+        if let Some(on_wait) = self.config.on_wait
+            && !self.progress.reported.contains(&message)
+        {
+            on_wait(&format!("{message}{suffix}"));
+            self.progress.reported.insert(message);
         }
     }
 }

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::sync::mpsc::channel;
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
@@ -18,14 +19,10 @@ use raft_lab::wire::client::{Answer, Request};
 use raft_lab::wire::lines::{Line, LineError, LineReader};
 
 use crate::net::stream::Stream;
-use crate::os::thread::start_thread;
 
 /// The minimum socket timeout. The standard library rejects a timeout of zero.
 const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 const IPV6_ONLY_HINT: &str = "the name has only IPv6 addresses, which do not reach a node that listens on 0.0.0.0";
-/// The start of the message of a [`resource_error`]. The web server recognizes it in a `Failure`, which has only a
-/// text.
-const RESOURCE_ERROR_PREFIX: &str = "this program has run out of resources";
 /// The error codes for too many open files: `WSAEMFILE`, or `ENFILE` and `EMFILE`. They have no `ErrorKind`.
 const TOO_MANY_FILES: &[i32] = if cfg!(windows) { &[10024] } else { &[23, 24] };
 /// The error code with which Windows reports that no local port is free.
@@ -161,13 +158,10 @@ fn resolve(address: &str, timeout: Duration) -> Result<Vec<SocketAddr>, NoAnswer
 
     let (sender, receiver) = channel();
     let host_and_port = address.to_string();
-    let spawned = start_thread("resolve", move || {
+    start_request_thread("resolve", move || {
         // The send fails only if `resolve` has already timed out.
         let _ = sender.send(look_up(&host_and_port));
-    });
-    if let Err(failure) = spawned {
-        return Err(resource_error(failure.message()));
-    }
+    })?;
 
     let Ok(lookup_result) = receiver.recv_timeout(timeout) else {
         // A timeout may mean that the node's container is stopped. Docker then forwards the lookup to the host's name
@@ -212,7 +206,7 @@ fn connect(mut addresses: Vec<SocketAddr>, deadline: Instant) -> Result<TcpStrea
 /// Selects the error to report after all attempts to connect have failed.
 fn most_informative_error(errors: &[NoAnswer]) -> NoAnswer {
     // The node may be at the address that could not be tried.
-    if let Some(local) = errors.iter().find(|error| is_resource_error(error)) {
+    if let Some(local) = errors.iter().find(|error| error.kind == NoAnswerKind::OutOfResources) {
         return local.clone();
     }
     // "Connection refused" says the most: the host is reachable, but the node is not running.
@@ -250,18 +244,18 @@ fn other_service_error(reply: &str) -> NoAnswer {
     NoAnswer { message: format!("{error}: {reply}"), ..error }
 }
 
-/// Returns true if the reply that caused the error did not come from a node.
-pub fn is_other_service(error: &NoAnswer) -> bool {
-    error.kind == NoAnswerKind::OtherService
+fn resource_error(cause: &str) -> NoAnswer {
+    let error = NoAnswer::from(NoAnswerKind::OutOfResources);
+    NoAnswer { message: format!("{error}: {cause}"), ..error }
 }
 
-/// Returns the error for a node that was not asked, because this program could not get a socket, a thread or memory.
-pub fn resource_error(cause: &str) -> NoAnswer {
-    format!("{RESOURCE_ERROR_PREFIX}: {cause}").into()
-}
-
-pub fn is_resource_error(message: &str) -> bool {
-    message.contains(RESOURCE_ERROR_PREFIX)
+/// Starts a thread that works on a request. At the system's limit on threads, the node cannot be asked.
+pub(super) fn start_request_thread<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<JoinHandle<T>, NoAnswer> {
+    let spawned = thread::Builder::new().name(name.to_string()).spawn(work);
+    spawned.map_err(|error| resource_error(&format!("cannot start a thread ({name}): {error}")))
 }
 
 fn is_out_of_resources(error: &io::Error) -> bool {
@@ -318,8 +312,9 @@ mod tests {
 
     #[test]
     fn lack_of_local_ports_is_a_local_error() {
-        let is_local =
-            |error, address: &str| is_resource_error(&classify_connect_error(&error, &address.parse().unwrap()));
+        let is_local = |error, address: &str| {
+            classify_connect_error(&error, &address.parse().unwrap()).kind == NoAnswerKind::OutOfResources
+        };
         let not_available = || io::Error::from(io::ErrorKind::AddrNotAvailable);
         let no_port = if cfg!(windows) { io::Error::from_raw_os_error(WSAENOBUFS) } else { not_available() };
 

@@ -5,7 +5,7 @@
 //!
 //! By default the leader serves a read. The result includes everything committed before the request, because the leader
 //! first confirms its leadership (Raft thesis §6.4). A *local read* is served from one node's own copy of the data,
-//! without a majority. The copy may be stale, so the client reports which node it came from.
+//! without a majority. The copy may be stale.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,12 +18,10 @@ use raft_lab::text::quote;
 use raft_lab::types::{LOG_KEY, NodeId};
 use raft_lab::wire::client::{Answer, NodeStatus, Request};
 
-use crate::net::cluster_connection::ClusterConnection;
-use crate::net::connection::Connection;
-use crate::net::faults::selected_node;
-use crate::net::local_copy;
-use crate::terminal::options::{Arguments, Audience, Options};
-use crate::terminal::output::{Failure, print, print_stderr};
+use super::cluster_connection::ClusterConnection;
+use super::config::Config;
+use super::connection::Connection;
+use super::error::Error;
 
 /// The `max_bytes` value that makes [`PageReader::read_list`] and [`PageReader::read_keys`] read everything. It is
 /// larger than the capacity of the nodes' key/value store.
@@ -34,18 +32,6 @@ pub const CHANGING_LIST_HELP: &str = "help: pause the clients that write to this
 const ITEM_OVERHEAD_BYTES: usize = 16;
 /// The position of the first value in a key's list.
 const FIRST_POSITION: u64 = 1;
-
-/// Expands to a string literal: the help text for `--stale` and `--node`. The commands pass it to `concat!`, which does
-/// not accept a constant.
-macro_rules! local_read_help {
-    () => {
-        "  --stale        Read any node's local copy. This works without a majority, but
-                 the copy may be out of date; its lag goes to standard error
-  --node N       Read the local copy of node N
-"
-    };
-}
-pub(crate) use local_read_help;
 
 /// One page of a response, or several consecutive pages that have been joined. An [`Answer`] is one line of it.
 pub struct ResponsePage {
@@ -83,20 +69,14 @@ impl ResponsePage {
         self.items.iter().map(format_item).collect()
     }
 
-    pub fn print(&self) -> Result<(), Failure> {
-        let output: String = self.items.iter().map(|item| format_item(item) + "\n").collect();
-        print(&output)
+    /// Like [`ResponsePage::lines`], but as one text.
+    pub fn to_text(&self) -> String {
+        self.items.iter().map(|item| format_item(item) + "\n").collect()
     }
 
     /// Returns the text of each item.
     pub fn strings(&self) -> impl Iterator<Item = &Arc<str>> {
         self.items.iter().filter_map(item_text)
-    }
-
-    /// Prints each item as a quoted string on its own line, such as `"cat"`.
-    pub fn print_strings(&self) -> Result<(), Failure> {
-        let output: String = self.strings().map(|text| quote(text) + "\n").collect();
-        print(&output)
     }
 
     fn append(&mut self, next_page: ResponsePage) {
@@ -124,9 +104,10 @@ pub struct PageReader {
     connection: ClusterConnection,
     /// If set, reads are served from a node's local copy instead of by the leader.
     pub reads_local_copy: bool,
-    /// A sentence to add to the error of a failed read.
-    pub failure_hint: Option<&'static str>,
-    /// The node that was last named on standard error as the source of the local reads.
+    /// Becomes the [`Error::alternative`] of a failed read.
+    pub alternative: Option<&'static str>,
+    /// Is called when a local read has a new source, with that node's status and the last line of its page.
+    pub on_new_source: Option<fn(&NodeStatus, &Answer)>,
     reported_node: Option<NodeId>,
     /// Set for `log --follow`, which reads until Ctrl-C and may switch between nodes.
     is_follow_mode: bool,
@@ -134,28 +115,20 @@ pub struct PageReader {
 
 // Creation and settings.
 impl PageReader {
-    /// Creates a reader that reads from the leader, unless the arguments contain `--stale` or `--node`.
-    pub fn new(options: &Options, arguments: &Arguments) -> Result<PageReader, Failure> {
-        let target = match selected_node(options, arguments)? {
-            Some(node) => Target::Node(node),
-            None if arguments.has("--stale") => Target::AnyNode,
-            None => Target::Leader,
-        };
-        Ok(PageReader::with_target(options, target))
+    pub fn new(config: &Config, target: Target) -> PageReader {
+        PageReader {
+            connection: ClusterConnection::new(config, target),
+            reads_local_copy: target != Target::Leader,
+            alternative: None,
+            on_new_source: None,
+            reported_node: None,
+            is_follow_mode: false,
+        }
     }
 
-    pub fn with_target(options: &Options, target: Target) -> PageReader {
-        let reads_local_copy = target != Target::Leader;
-
-        let mut connection = ClusterConnection::new(options, target);
-        if reads_local_copy && options.audience == Audience::Http {
-            // An HTTP client gets the error of a local read immediately.
-            connection.route.keeps_searching = false;
-        }
-
-        let can_suggest_stale = !reads_local_copy && options.audience == Audience::Terminal;
-        let failure_hint = can_suggest_stale.then_some("If a node is running, --stale reads its local copy");
-        PageReader { connection, reads_local_copy, failure_hint, reported_node: None, is_follow_mode: false }
+    /// Makes a read fail as soon as the search for its node has failed.
+    pub fn disable_retries(&mut self) {
+        self.connection.route.keeps_searching = false;
     }
 
     /// Returns which nodes may serve the reads.
@@ -173,11 +146,6 @@ impl PageReader {
         self.connection.retries_forever = true;
     }
 
-    /// Turns off the notes about a long wait.
-    pub fn wait_quietly(&mut self) {
-        self.connection.is_quiet = true;
-    }
-
     /// If any node may serve the reads, switches to the node with the most recent local copy.
     pub fn prefer_newest_copy(&mut self) {
         if self.target() == Target::AnyNode {
@@ -189,7 +157,7 @@ impl PageReader {
 // Reading one page.
 impl PageReader {
     /// Reads one page, retrying until it succeeds or times out.
-    pub fn read_page(&mut self, request: &Request) -> Result<ResponsePage, Failure> {
+    pub fn read_page(&mut self, request: &Request) -> Result<ResponsePage, Error> {
         let mut exchange = if self.connection.route.keeps_searching {
             IdempotentRequest::page(request.clone())
         } else {
@@ -202,23 +170,16 @@ impl PageReader {
     }
 
     /// Runs an [`Exchange`], which produces the requests of one read and interprets the replies. Returns its outcome.
-    pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Failure> {
+    pub fn run<E: Exchange>(&mut self, exchange: &mut E) -> Result<E::Outcome, Error> {
         self.connection.begin_request();
         let result = self.connection.run(exchange);
-        let outcome = result.map_err(|failure| self.add_hint(failure))?;
+        let outcome = result.map_err(|error| Error { alternative: self.alternative, ..error })?;
         self.connection.restart_timeout();
 
         if self.target() == Target::AnyNode && !self.is_follow_mode {
             self.stay_with_connected_node();
         }
         Ok(outcome)
-    }
-
-    fn add_hint(&self, failure: Failure) -> Failure {
-        match (failure, self.failure_hint) {
-            (Failure::Failed(message), Some(hint)) => Failure::Failed(format!("{message}. {hint}")),
-            (other, _) => other,
-        }
     }
 
     /// Sends all further requests to the connected node. Otherwise the next page could come from an older copy.
@@ -228,10 +189,9 @@ impl PageReader {
         }
     }
 
-    /// Converts the page that an exchange has returned to a [`ResponsePage`]. For a local read, also prints the source
-    /// node and its lag to standard error.
+    /// Converts the page that an exchange has returned to a [`ResponsePage`]. For a local read, also reports the source.
     pub fn convert_and_report_source(&mut self, page: idempotent::Page) -> ResponsePage {
-        if self.reads_local_copy && self.connection.options.audience == Audience::Terminal {
+        if self.reads_local_copy {
             self.report_source_if_new(&page);
         }
         ResponsePage::from(page)
@@ -245,9 +205,8 @@ impl PageReader {
             Some(reported_node) => reported_node != status.node && !page.items.is_empty(),
         };
 
-        if is_new_source {
-            let description = local_copy::describe(status, &page.end);
-            print_stderr(format_args!("{description}"));
+        if is_new_source && let Some(on_new_source) = self.on_new_source {
+            on_new_source(status, &page.end);
             self.reported_node = Some(status.node);
         }
     }
@@ -257,8 +216,8 @@ impl PageReader {
 impl PageReader {
     /// Reads all pages of a key's list and joins them, stopping early once they exceed `max_bytes`. Starts over if the
     /// list changes between two pages. Returns `None` if the list keeps changing until the timeout.
-    pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Failure> {
-        let deadline = Instant::now() + self.connection.options.timeout;
+    pub fn read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Error> {
+        let deadline = Instant::now() + self.connection.config.timeout;
         loop {
             if let Some(list) = self.try_read_list(key, max_bytes)? {
                 return Ok(Some(list));
@@ -274,7 +233,7 @@ impl PageReader {
     /// The last line of each page names the log entry that last modified the list, so a change shows there. The list
     /// under `LOG_KEY` holds the strings of `client append`, and is append-only. It may grow during the read, because
     /// its earlier pages stay valid. The last page is the one that reaches the length which the first page reported.
-    fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Failure> {
+    fn try_read_list(&mut self, key: &Arc<str>, max_bytes: usize) -> Result<Option<ResponsePage>, Error> {
         let is_append_only = key.as_ref() == LOG_KEY;
 
         let mut list = self.read_list_page(key, FIRST_POSITION)?;
@@ -303,13 +262,13 @@ impl PageReader {
         Ok(Some(list))
     }
 
-    fn read_list_page(&mut self, key: &Arc<str>, position: u64) -> Result<ResponsePage, Failure> {
+    fn read_list_page(&mut self, key: &Arc<str>, position: u64) -> Result<ResponsePage, Error> {
         self.read_page(&Request::Get { key: key.clone(), from: position, local: self.reads_local_copy })
     }
 
     /// Reads all keys, stopping early once they exceed `max_bytes`. The result is valid even if keys are added between
     /// two pages. Keys are never removed, so no key that existed at the start is missed.
-    pub fn read_keys(&mut self, max_bytes: usize) -> Result<ResponsePage, Failure> {
+    pub fn read_keys(&mut self, max_bytes: usize) -> Result<ResponsePage, Error> {
         let local = self.reads_local_copy;
         let mut keys = self.read_page(&Request::Keys { from: None, local })?;
 
@@ -320,7 +279,7 @@ impl PageReader {
             // The keys are sorted, so each page must start at a higher key than the one before.
             let is_repeating = start_of_next_keys_page(&page).is_some_and(|next_key| next_key <= start_key);
             if is_repeating {
-                return Err(Failure::Failed("the node repeats a page of keys".to_string()));
+                return Err(Error::new("the node repeats a page of keys"));
             }
             keys.append(page);
         }
@@ -344,14 +303,14 @@ impl PageReader {
     }
 
     /// Requests the current status of the connected node.
-    pub fn request_status(&mut self) -> Result<NodeStatus, Failure> {
+    pub fn request_status(&mut self) -> Result<NodeStatus, Error> {
         let is_status = |answer: &Answer| matches!(answer, Answer::Status(_));
         let mut request = IdempotentRequest::new(Request::Status, is_status);
 
         let last_line = self.run(&mut request)?.end;
         match last_line {
             Answer::Status(status) => Ok(*status),
-            other => Err(Failure::Failed(format!("expected a status, got {other}"))),
+            other => Err(Error::new(format!("expected a status, got {other}"))),
         }
     }
 }

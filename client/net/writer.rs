@@ -1,9 +1,8 @@
 //! Performs exactly-once writes.
 //!
-//! A *change* is one write: an append to the log, or an update of a key. The client first opens a *session*, and then
-//! sends each change with the session id and a sequence number. With these, the *store* (the nodes' state machine)
-//! detects a change that was sent twice. The library's [`Changes`] queue decides which requests to send, and [`Writer`]
-//! sends them. `write_errors.rs` formats the errors.
+//! The client first opens a session, and then sends each [`Change`] with the session id and a sequence number. With
+//! these, the store detects a change that was sent twice. The library's [`Changes`] queue decides which requests to
+//! send, and [`Writer`] sends them.
 //!
 //! A session can outlive the command that opened it. If `client append -` is interrupted, the user can run it again
 //! with the same input and `--resume`. It then continues in the same session, so nothing is written twice.
@@ -13,18 +12,16 @@ use std::time::Instant;
 use raft_lab::session::change::Change;
 use raft_lab::session::changes::{Changes, CommittedChange, Outcome};
 use raft_lab::session::endpoints::Target;
-use raft_lab::session::exchange::Exchange;
 use raft_lab::session::idempotent::IdempotentRequest;
 use raft_lab::text::MAX_NUMBER;
 use raft_lab::types::{ClientId, EntryId, Session};
 use raft_lab::wire::client::{Answer, ErrorCode};
 
-use crate::net::cluster_connection::ClusterConnection;
-use crate::net::faults::selected_node;
-use crate::net::resume_token::ResumeToken;
-use crate::net::write_errors;
-use crate::terminal::options::{Arguments, Options};
-use crate::terminal::output::Failure;
+use super::cluster_connection::ClusterConnection;
+use super::config::Config;
+use super::error::Error;
+use super::resume_token::ResumeToken;
+use super::write_error::WriteError;
 
 /// Writes changes in order. Use [`Writer::write`] for a single change. To send many changes without waiting for each
 /// one, use [`Writer::push`] and [`Writer::wait_for_commits`].
@@ -51,38 +48,29 @@ pub struct ResumePoint {
 
 impl Writer {
     /// `target` says which nodes may receive the changes.
-    pub fn new(options: &Options, target: Target) -> Writer {
+    pub fn new(config: &Config, target: Target) -> Writer {
         Writer {
-            connection: ClusterConnection::new(options, target),
+            connection: ClusterConnection::new(config, target),
             changes: Changes::default(),
             committed_count: 0,
             on_session_opened: None,
         }
     }
 
-    /// Creates a writer that sends to the leader, or only to node N if the arguments contain `--node N`.
-    pub fn from_arguments(options: &Options, arguments: &Arguments) -> Result<Writer, Failure> {
-        let target = match selected_node(options, arguments)? {
-            Some(node) => Target::NodeAsLeader(node),
-            None => Target::Leader,
-        };
-        Ok(Writer::new(options, target))
-    }
-
     /// Creates a writer for changes that do not depend on each other, so that losing one does not block the others.
-    pub fn for_independent_changes(options: &Options, target: Target) -> Writer {
-        Writer { changes: Changes::independent(), ..Writer::new(options, target) }
+    pub fn for_independent_changes(config: &Config, target: Target) -> Writer {
+        Writer { changes: Changes::independent(), ..Writer::new(config, target) }
     }
 
     /// Waits until the writer is connected to the leader. Otherwise the first change does that.
-    pub fn connect(&mut self) -> Result<(), Failure> {
+    pub fn connect(&mut self) -> Result<(), Error> {
         self.connection.leader_status()?;
         Ok(())
     }
 
     /// Writes one change, and waits until it is committed. Returns the id of its log entry. The id is `None` if the
     /// change had to be retried and the store no longer has the id from the first attempt.
-    pub fn write(&mut self, change: Change) -> Result<Option<EntryId>, Failure> {
+    pub fn write(&mut self, change: Change) -> Result<Option<EntryId>, WriteError> {
         self.push(change);
 
         let mut committed = Vec::new();
@@ -99,9 +87,9 @@ impl Writer {
     }
 
     /// Sends the queued changes, and waits until at least one is committed. Appends the committed changes to
-    /// `committed`. Some may have been appended even if the result is an error. After [`Failure::WriteRejected`], the
+    /// `committed`. Some may have been appended even if the result is an error. After [`WriteError::Rejected`], the
     /// refused change is no longer pending, and the next call waits for the others.
-    pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
+    pub fn wait_for_commits(&mut self, committed: &mut Vec<CommittedChange>) -> Result<(), WriteError> {
         // Restart the timeout, because the caller may have been blocked on its own I/O since the last call.
         self.connection.restart_timeout();
 
@@ -117,10 +105,7 @@ impl Writer {
             match received {
                 Ok(Some(outcome)) => self.handle_outcome(outcome, committed)?,
                 Ok(None) => break,
-                Err(failure) => {
-                    let audience = self.connection.options.audience;
-                    return Err(write_errors::unconfirmed(&self.changes, failure.message(), audience));
-                }
+                Err(cause) => return Err(WriteError::failed(&self.changes, cause)),
             }
             should_block = committed.is_empty();
         }
@@ -129,8 +114,7 @@ impl Writer {
         Ok(())
     }
 
-    fn handle_outcome(&mut self, outcome: Outcome, committed: &mut Vec<CommittedChange>) -> Result<(), Failure> {
-        let options = &self.connection.options;
+    fn handle_outcome(&mut self, outcome: Outcome, committed: &mut Vec<CommittedChange>) -> Result<(), WriteError> {
         match outcome {
             Outcome::SessionOpened(session) => {
                 if let Some(callback) = self.on_session_opened {
@@ -148,26 +132,18 @@ impl Writer {
             Outcome::Full(change, reason) => {
                 // With the token of a later session, `--resume` would take the refused change to be committed.
                 self.on_session_opened = None;
-                Err(write_errors::size_limit_reached(&change, &reason))
+                Err(WriteError::size_limit_reached(&change, &reason))
             }
-            Outcome::SessionExpired(change, reason) if self.changes.has_lost_writes() => {
-                Err(write_errors::writes_lost(&self.changes, &change, &reason, options))
+            Outcome::SessionExpired(change, reason) => {
+                Err(WriteError::session_expired(&self.changes, &change, &reason, &self.connection.config.cluster))
             }
-            Outcome::SessionExpired(change, _) => Err(write_errors::session_expired(&self.changes, &change, options)),
         }
     }
 
     /// Resumes the session of an interrupted command. If that command has used several sessions, this is its last one,
-    /// and the token has the number of changes in the earlier ones.
-    pub fn resume(&mut self, token: ResumeToken) -> Result<ResumePoint, Failure> {
-        let Some(next_seq) = self.query_next_seq(token.session())? else {
-            let log_command = self.connection.options.client_command("log");
-            let problem = format!(
-                "--resume {token}: the session has expired, or belongs to another cluster; nothing was appended"
-            );
-            let help = format!("help: find the last appended line with `{log_command}` or `get`, and append the rest");
-            return Err(Failure::Failed(format!("{problem}\n{help}")));
-        };
+    /// and the token has the number of changes in the earlier ones. Returns `None` if the session has expired.
+    pub fn resume(&mut self, token: ResumeToken) -> Result<Option<ResumePoint>, Error> {
+        let Some(next_seq) = self.query_next_seq(token.session())? else { return Ok(None) };
         // Sequence numbers start at 1.
         let committed_in_session = next_seq.saturating_sub(1);
 
@@ -179,7 +155,7 @@ impl Writer {
         self.changes = changes;
         // A change that is pushed again is counted when its reply arrives.
         self.committed_count = skipped;
-        Ok(ResumePoint { committed, skipped })
+        Ok(Some(ResumePoint { committed, skipped }))
     }
 
     /// Makes the next change use the session and the sequence number in `next`. Another process may send the same
@@ -191,7 +167,7 @@ impl Writer {
     /// Returns the sequence number that the store expects next in a session, or `None` if the session has expired.
     ///
     /// It sends an append whose number is far too high. The store rejects it, and names the expected number.
-    fn query_next_seq(&mut self, client: ClientId) -> Result<Option<u64>, Failure> {
+    fn query_next_seq(&mut self, client: ClientId) -> Result<Option<u64>, Error> {
         let session = Session { client, seq: MAX_NUMBER };
         let empty_append = Change::Append("".into()).request(Some(session));
         let mut request = IdempotentRequest::new(empty_append, is_session_error);
@@ -202,11 +178,6 @@ impl Writer {
         }
     }
 
-    /// Returns true if the oldest pending change has been sent and may still be committed.
-    pub fn may_be_committed(&self) -> bool {
-        self.changes.may_be_committed()
-    }
-
     /// Returns the number of changes that are not confirmed as committed yet.
     pub fn pending_count(&self) -> usize {
         self.changes.pending_count()
@@ -214,12 +185,15 @@ impl Writer {
 
     /// Returns a second connection with the same target, for reads.
     pub fn new_connection(&self) -> ClusterConnection {
-        ClusterConnection::new(&self.connection.options, self.connection.route.target)
+        ClusterConnection::new(&self.connection.config, self.connection.route.target)
     }
 
-    /// Returns true if this writer has the given target and the timeout in `options`.
-    pub fn is_configured_for(&self, options: &Options, target: Target) -> bool {
-        self.connection.route.target == target && self.connection.options.timeout == options.timeout
+    pub fn target(&self) -> Target {
+        self.connection.route.target
+    }
+
+    pub fn config(&self) -> &Config {
+        &self.connection.config
     }
 
     /// Makes writes time out at `deadline` at the latest. `None` leaves only the usual timeout.

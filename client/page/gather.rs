@@ -18,8 +18,8 @@ use super::tape::Tape;
 use crate::log_output::batches::BatchReceiver;
 use crate::log_output::feed::{BacklogMode, FeedItem, watch_nodes};
 use crate::os::thread::start_thread;
-use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
+use raft_lab::settings::cluster::Cluster;
 
 /// The maximum number of items in the channel. Further lines stay in the socket buffers.
 const QUEUE_CAPACITY: usize = 10_000;
@@ -31,13 +31,13 @@ enum ConnectionChange<'a> {
 }
 
 /// Starts the threads that watch the nodes and fill the tape. They run until the program exits.
-pub fn start(options: &Options, tape: &Arc<Tape>) -> Result<(), Failure> {
+pub fn start(cluster: &Cluster, tape: &Arc<Tape>) -> Result<(), Failure> {
     let (sender, receiver) = sync_channel(QUEUE_CAPACITY);
     // A node's *backlog* is the recent lines that it sends at the start of a connection. Treat them like new lines.
-    watch_nodes(options.cluster.members(), BacklogMode::Lines, &sender)?;
+    watch_nodes(cluster.members(), BacklogMode::Lines, &sender)?;
 
     let batches = BatchReceiver::new(receiver);
-    let node_count = options.cluster.size();
+    let node_count = cluster.size();
     let tape = Arc::clone(tape);
     start_thread("gather", move || fill_tape(batches, node_count, &tape))?;
     Ok(())

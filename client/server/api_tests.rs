@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::*;
 use crate::page::tape::Tape;
-use crate::terminal::options::{Audience, Options};
+use crate::server::live_source;
+use crate::server::restart::Restarter;
 use raft_lab::http::parse_head;
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::text::random::Random;
@@ -12,8 +13,9 @@ use raft_lab::text::random::Random;
 /// Returns the HTTP service for node 1 of a cluster in which no node is running.
 fn api_without_nodes() -> Api {
     let cluster = Cluster::parse("127.0.0.1:1,127.0.0.1:2").unwrap();
-    let options = Options { cluster, timeout: Duration::from_millis(1), audience: Audience::Http };
-    Api { node: NodeId(1), gateway: Arc::new(Gateway::new(options, Vec::new(), Arc::new(Tape::new()))) }
+    let tape = Arc::new(Tape::new());
+    let source = live_source(&cluster, Duration::from_millis(1), Restarter::Manual, &tape);
+    Api { node: NodeId(1), site: Arc::new(Site::new(Vec::new(), tape, source)) }
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Handles `POST /page/append`, with which the web page appends a string to the replicated log.
 //!
-//! The server queues the string, and responds immediately. It records the request and its outcome on the *tape*, which
-//! is the buffer of log lines that the page shows.
+//! The server queues the string, and responds immediately. It records the request and its outcome on the tape.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -9,7 +8,7 @@ use std::time::Instant;
 use raft_lab::http::Response;
 use raft_lab::text::{quote, quote_excerpt, truncate_chars, unpoisoned};
 
-use super::gateway::{Gateway, QueuedAppend};
+use super::controls::{Controls, QueuedAppend};
 use super::nodes::APPEND_TIMEOUT;
 use super::response::error_response;
 use crate::os::thread::start_thread;
@@ -23,8 +22,8 @@ const MAX_RECORDED_CHARS: usize = 120;
 
 /// Waiting for the outcome would occupy one of the browser's few connections, so this only queues the string. A single
 /// thread sends the queued strings in order.
-pub fn enqueue_append(gateway: &Arc<Gateway>, text: Arc<str>) -> Result<Response, Response> {
-    let mut queue = unpoisoned(gateway.append_queue.lock());
+pub fn enqueue_append(controls: &Arc<Controls>, text: Arc<str>) -> Result<Response, Response> {
+    let mut queue = unpoisoned(controls.append_queue.lock());
     if queue.len() >= MAX_QUEUED_APPENDS {
         let reason =
             format!("{MAX_QUEUED_APPENDS} strings are already waiting for a leader or a majority; help: start a node");
@@ -34,12 +33,12 @@ pub fn enqueue_append(gateway: &Arc<Gateway>, text: Arc<str>) -> Result<Response
     // The sending thread ends when the queue becomes empty, so start a new one. That thread needs the lock on the
     // queue, so it cannot look at the queue before the string has been pushed.
     if queue.is_empty() {
-        let gateway = gateway.clone();
-        let started = start_thread("send", move || drain_append_queue(&gateway));
+        let controls = controls.clone();
+        let started = start_thread("send", move || drain_append_queue(&controls));
         started.map_err(|failure| error_response(503, failure.message()))?;
     }
 
-    record_on_tape(gateway, &text, WriteState::Pending);
+    record_on_tape(controls, &text, WriteState::Pending);
     queue.push_back(QueuedAppend { text, queued_at: Instant::now() });
     Ok(Response::new(204, String::new()))
 }
@@ -48,38 +47,33 @@ pub fn enqueue_append(gateway: &Arc<Gateway>, text: Arc<str>) -> Result<Response
 ///
 /// Each string stays in the queue until its outcome is known. Otherwise `enqueue_append` could find the queue empty,
 /// and start a second thread.
-fn drain_append_queue(gateway: &Gateway) {
-    let mut oldest = unpoisoned(gateway.append_queue.lock()).front().cloned();
+fn drain_append_queue(controls: &Controls) {
+    let mut oldest = unpoisoned(controls.append_queue.lock()).front().cloned();
 
     while let Some(QueuedAppend { text, queued_at }) = oldest {
         if queued_at.elapsed() < APPEND_TIMEOUT {
-            append_and_record(gateway, &text);
+            append_and_record(controls, &text);
         } else {
             let reason = "not sent: earlier strings timed out".to_string();
-            record_on_tape(gateway, &text, WriteState::Failed(reason));
+            record_on_tape(controls, &text, WriteState::Failed(reason));
         }
 
-        let mut queue = unpoisoned(gateway.append_queue.lock());
+        let mut queue = unpoisoned(controls.append_queue.lock());
         queue.pop_front();
         oldest = queue.front().cloned();
     }
 }
 
 /// Appends the string, waits for the outcome, and records the outcome on the tape.
-fn append_and_record(gateway: &Gateway, text: &Arc<str>) {
-    let result = gateway.nodes.append(text, &gateway.writers);
-    if let Ok(Some(entry_id)) = result {
-        gateway.recent_write.record(entry_id.index, Instant::now());
-    }
-
-    let state = match result {
+fn append_and_record(controls: &Controls, text: &Arc<str>) {
+    let state = match controls.nodes.append(text) {
         Ok(entry_id) => WriteState::Done(entry_id),
-        Err(error) => WriteState::Failed(format!("not confirmed: {}", quote_excerpt(error.failure.message()))),
+        Err(reason) => WriteState::Failed(format!("not confirmed: {}", quote_excerpt(&reason))),
     };
-    record_on_tape(gateway, text, state);
+    record_on_tape(controls, text, state);
 }
 
-fn record_on_tape(gateway: &Gateway, text: &str, state: WriteState) {
+fn record_on_tape(controls: &Controls, text: &str, state: WriteState) {
     let quoted_text = quote(&truncate_chars(text, MAX_RECORDED_CHARS));
-    gateway.tape.push_note(|now| note::line_for_write(now, &quoted_text, state));
+    controls.tape.push_note(|now| note::line_for_write(now, &quoted_text, state));
 }

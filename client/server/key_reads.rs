@@ -1,25 +1,24 @@
 //! Handles `GET /keys/KEY`, which returns the list of strings under a key, and `GET /keys`, which lists all keys.
 //! Both respond with a JSON array, such as `["cat","dog"]`.
 //!
-//! By default, the leader answers, and the read is *linearizable*. A *local* read returns one node's own copy of the
-//! data, which may be stale. The `Raft-…` response headers report how fresh the data is.
-//!
-//! A node sends a long list in several *pages*. A `PageReader` is a connection that fetches the pages and joins them.
+//! By default, the leader answers. A local read returns one node's own copy of the data, which may be stale. The
+//! `Raft-…` response headers report how fresh the data is.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 use raft_lab::http::Response;
 use raft_lab::session::endpoints::Target;
+use raft_lab::session::no_answer::NoAnswer;
 use raft_lab::text::quote;
 use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES};
 use raft_lab::wire::client::{Answer, Freshness, NodeStatus};
 
-use super::gateway::Gateway;
 use super::request_limit::MAX_RUNNING;
-use super::response::{error_response, json_response, node_down_response, retry_later_response};
+use super::response::{describe_error, error_response, json_response, node_down_response, retry_later_response};
+use super::store::Store;
+use crate::net::error::Error;
 use crate::net::pagination::{CHANGING_LIST_HELP, PageReader, ResponsePage};
-use crate::terminal::output::Failure;
 
 /// The query for a local read from the port's node.
 pub const LOCAL_QUERY: &str = "consistency=local";
@@ -31,30 +30,30 @@ const MAX_RESPONSE_BYTES: usize = 8 * 1024 * 1024;
 const FIRST_POLL_DELAY: Duration = Duration::from_micros(500);
 
 /// Handles `GET /keys/KEY`. `target` is the leader, or the node for a local read.
-pub fn get_list(gateway: &Gateway, target: Target, key: &str) -> Result<Response, Response> {
+pub fn get_list(store: &Store, target: Target, key: &str) -> Result<Response, Response> {
     if key.len() > MAX_KEY_BYTES {
         return Err(error_response(400, format!("a key must have 1 to {MAX_KEY_BYTES} bytes, got {}", key.len())));
     }
-    read_within_limit(gateway, target, |reader| reader.read_list(&key.into(), MAX_RESPONSE_BYTES))
+    read_within_limit(store, target, |reader| reader.read_list(&key.into(), MAX_RESPONSE_BYTES))
 }
 
 /// Handles `GET /keys`.
-pub fn list_keys(gateway: &Gateway, target: Target) -> Result<Response, Response> {
-    read_within_limit(gateway, target, |reader| reader.read_keys(MAX_RESPONSE_BYTES).map(Some))
+pub fn list_keys(store: &Store, target: Target) -> Result<Response, Response> {
+    read_within_limit(store, target, |reader| reader.read_keys(MAX_RESPONSE_BYTES).map(Some))
 }
 
 /// Calls [`read_and_respond`]. A linearizable read first waits for its turn.
 fn read_within_limit(
-    gateway: &Gateway,
+    store: &Store,
     target: Target,
-    fetch_list: impl FnOnce(&mut PageReader) -> Result<Option<ResponsePage>, Failure>,
+    fetch_list: impl FnOnce(&mut PageReader) -> Result<Option<ResponsePage>, Error>,
 ) -> Result<Response, Response> {
-    let read = || read_and_respond(gateway, target, fetch_list);
+    let read = || read_and_respond(store, target, fetch_list);
     if target != Target::Leader {
         return read();
     }
 
-    let Some(result) = gateway.read_limit.run(read) else {
+    let Some(result) = store.read_limit.run(read) else {
         let reason = format!("{MAX_RUNNING} other reads are waiting for the leader; help: try again later");
         return Err(failed_linearizable_read_response(&reason));
     };
@@ -64,22 +63,24 @@ fn read_within_limit(
 /// `fetch_list` reads the pages of the list, and joins them into one. It stops early once they exceed
 /// `MAX_RESPONSE_BYTES`, and returns `None` if the list keeps changing between two pages.
 fn read_and_respond(
-    gateway: &Gateway,
+    store: &Store,
     target: Target,
-    fetch_list: impl FnOnce(&mut PageReader) -> Result<Option<ResponsePage>, Failure>,
+    fetch_list: impl FnOnce(&mut PageReader) -> Result<Option<ResponsePage>, Error>,
 ) -> Result<Response, Response> {
-    let idle_reader = gateway.readers.take(|reader| reader.target() == target);
-    let mut reader = idle_reader.unwrap_or_else(|| PageReader::with_target(&gateway.options, target));
+    let idle_reader = store.readers.take(|reader| reader.target() == target);
+    let mut reader = idle_reader.unwrap_or_else(|| PageReader::new(&store.config, target));
 
     // A local read reports how far the node lags behind the leader, which requires the node's status. The status that a
     // reused connection has cached may be old, so request a new one.
     let mut status = None;
     if reader.reads_local_copy {
-        let result = status_after_recent_write(gateway, &mut reader);
-        status = Some(result.map_err(|failure| failed_read_response(target, &failure))?);
+        // An HTTP client gets the error of a local read at once.
+        reader.disable_retries();
+        let result = status_after_recent_write(store, &mut reader);
+        status = Some(result.map_err(|error| failed_read_response(target, error))?);
     }
 
-    let list = fetch_list(&mut reader).map_err(|failure| failed_read_response(target, &failure))?;
+    let list = fetch_list(&mut reader).map_err(|error| failed_read_response(target, error))?;
     let Some(list) = list else {
         return Err(retry_later_response(&format!(
             "the list changes faster than it can be read; {CHANGING_LIST_HELP}"
@@ -96,14 +97,14 @@ fn read_and_respond(
     }
 
     // Reuse the connection. After an error, the early returns above close it instead.
-    gateway.readers.put(reader);
+    store.readers.put(reader);
     Ok(with_source_headers(response, &node_name, freshness))
 }
 
 /// Returns the node's status, once the node has applied the server's recent write or the wait for that has ended.
 /// It does not wait for a node that knows no leader, because such a node is probably cut off.
-fn status_after_recent_write(gateway: &Gateway, reader: &mut PageReader) -> Result<NodeStatus, Failure> {
-    let Some(write) = gateway.recent_write.get() else { return reader.request_status() };
+fn status_after_recent_write(store: &Store, reader: &mut PageReader) -> Result<NodeStatus, Error> {
+    let Some(write) = store.recent_write.get() else { return reader.request_status() };
 
     let mut delay = FIRST_POLL_DELAY;
     loop {
@@ -179,10 +180,10 @@ fn with_source_headers(response: Response, node_name: &str, freshness: Freshness
         .with("Raft-Heard-Leader-Seconds", seconds_since_leader_contact)
 }
 
-fn failed_read_response(target: Target, failure: &Failure) -> Response {
+fn failed_read_response(target: Target, error: Error) -> Response {
     match target {
-        Target::Node(node) => node_down_response(node, failure.message()),
-        _ => failed_linearizable_read_response(failure.message()),
+        Target::Node(node) => node_down_response(node, &NoAnswer { kind: error.kind, message: error.summary }),
+        _ => failed_linearizable_read_response(&describe_error(&error)),
     }
 }
 

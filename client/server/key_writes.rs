@@ -15,17 +15,16 @@ use raft_lab::session::endpoints::Target;
 use raft_lab::text::quote_excerpt;
 use raft_lab::types::{EntryId, KeyWrite, LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES, MAX_VALUES, WriteKind};
 
-use super::gateway::Gateway;
-use super::pool::WriteError;
 use super::request_limit::MAX_RUNNING;
-use super::response::{error_response, failed_write_response};
+use super::response::{describe_write_error, error_response, failed_write_response};
+use super::store::Store;
 use super::write_order::{CompletedWait, Ticket};
 use crate::json::Json;
-use crate::terminal::output::Failure;
+use crate::net::write_error::WriteError;
 
 /// Sends the write to `target`, which is the leader or one specific node, and responds once the write is committed.
 /// The server retries as needed, and the write is still applied only once.
-pub fn write(gateway: &Gateway, target: Target, key: &str, body: &[u8]) -> Result<Response, Response> {
+pub fn write(store: &Store, target: Target, key: &str, body: &[u8]) -> Result<Response, Response> {
     let key_write = parse_write(key, body).map_err(invalid_body_response)?;
     check_limits(&key_write)?;
 
@@ -33,16 +32,15 @@ pub fn write(gateway: &Gateway, target: Target, key: &str, body: &[u8]) -> Resul
     let change = Change::Write(Arc::new(key_write));
     change.check().map_err(|reason| error_response(400, reason))?;
 
-    let result = if target == Target::Leader {
-        write_in_order(gateway, key, change)
+    let entry_id = if target == Target::Leader {
+        write_in_order(store, key, change)?
     } else {
-        write_within_limit(gateway, || gateway.writers.write(&gateway.options, target, change, None))
+        write_within_limit(store, || send(store, target, change, None))?
     };
-    let entry_id = result.map_err(|error| failed_write_response(&error))?;
 
     let mut response = Response::new(204, String::new());
     if let Some(entry_id) = entry_id {
-        gateway.recent_write.record(entry_id.index, Instant::now());
+        store.recent_write.record(entry_id.index, Instant::now());
         response = response.with("Raft-Entry", entry_id);
     }
     Ok(response)
@@ -122,10 +120,10 @@ fn check_limits(write: &KeyWrite) -> Result<(), Response> {
 
 /// Waits for a turn, and then calls `write`.
 fn write_within_limit(
-    gateway: &Gateway,
-    write: impl FnOnce() -> Result<Option<EntryId>, WriteError>,
-) -> Result<Option<EntryId>, WriteError> {
-    let Some(result) = gateway.write_limit.run(write) else {
+    store: &Store,
+    write: impl FnOnce() -> Result<Option<EntryId>, Response>,
+) -> Result<Option<EntryId>, Response> {
+    let Some(result) = store.write_limit.run(write) else {
         return Err(not_written(&format!(
             "{MAX_RUNNING} other writes are waiting for the leader; help: try again later"
         )));
@@ -135,45 +133,55 @@ fn write_within_limit(
 
 /// Sends a write to the leader. If earlier writes to the same key are stalled, for example by an election, first waits
 /// until they have ended. Otherwise they could overwrite this newer write.
-fn write_in_order(gateway: &Gateway, key: &str, change: Change) -> Result<Option<EntryId>, WriteError> {
+fn write_in_order(store: &Store, key: &str, change: Change) -> Result<Option<EntryId>, Response> {
     // The ticket comes first, because the wait for a turn counts towards being stalled, and towards the timeout.
-    let ticket = gateway.write_order.register(key);
-    write_within_limit(gateway, || wait_and_send_to_leader(gateway, change, &ticket))
+    let ticket = store.write_order.register(key);
+    write_within_limit(store, || wait_and_send_to_leader(store, change, &ticket))
 }
 
-fn wait_and_send_to_leader(gateway: &Gateway, change: Change, ticket: &Ticket) -> Result<Option<EntryId>, WriteError> {
-    let timeout = gateway.options.timeout;
+fn wait_and_send_to_leader(store: &Store, change: Change, ticket: &Ticket) -> Result<Option<EntryId>, Response> {
+    let timeout = store.config.timeout;
     let Ok(wait) = ticket.wait(timeout) else { return Err(not_written(&describe_long_wait(timeout, timeout))) };
 
-    let deadline = wait.map(|wait| wait.deadline);
-    let result = gateway.writers.write(&gateway.options, Target::Leader, change, deadline);
-
-    match wait {
-        Some(wait) => result.map_err(|error| mention_wait(error, wait, timeout)),
-        None => result,
-    }
+    send(store, Target::Leader, change, wait)
 }
 
-fn not_written(reason: &str) -> WriteError {
-    WriteError { failure: Failure::Failed(format!("not written: {reason}")), may_be_committed: false }
-}
-
-/// Rewords the error of a write that has waited for earlier writes, so that the user learns about the wait.
-fn mention_wait(error: WriteError, wait: CompletedWait, timeout: Duration) -> WriteError {
-    // Other kinds of failure, such as a rejection by the cluster, keep their message.
-    let Failure::Failed(reason) = &error.failure else { return error };
-
-    let has_timed_out = Instant::now() >= wait.deadline;
-    let was_long_wait = wait.duration >= timeout / 2;
-    let message = if has_timed_out && was_long_wait && error.may_be_committed {
-        // Omit `reason`. It would blame the leader, which has received the write, but had too little time.
-        format!("not confirmed (it may still be committed): {}", describe_long_wait(timeout, wait.duration))
-    } else {
-        let seconds = wait.duration.as_secs_f64();
-        format!("the write waited {seconds:.1} s for an earlier write to this key, and then failed: {reason}")
+/// Fails with 507 (Insufficient Storage) if the cluster rejects the write, and with 503 if it does not confirm it.
+fn send(
+    store: &Store,
+    target: Target,
+    change: Change,
+    wait: Option<CompletedWait>,
+) -> Result<Option<EntryId>, Response> {
+    let error = match store.writers.write(target, change, wait.map(|wait| wait.deadline)) {
+        Ok(entry_id) => return Ok(entry_id),
+        Err(WriteError::Rejected(reason)) => return Err(error_response(507, reason)),
+        Err(error) => error,
     };
 
-    WriteError { failure: Failure::Failed(message), may_be_committed: error.may_be_committed }
+    let reason = match wait {
+        Some(wait) => describe_error_after_wait(&error, wait, store.config.timeout),
+        None => describe_write_error(&error),
+    };
+    Err(failed_write_response(&reason, error.may_be_committed()))
+}
+
+fn not_written(reason: &str) -> Response {
+    failed_write_response(&format!("not written: {reason}"), false)
+}
+
+/// Describes the error of a write that has waited for earlier writes, so that the user learns about the wait.
+fn describe_error_after_wait(error: &WriteError, wait: CompletedWait, timeout: Duration) -> String {
+    let has_timed_out = Instant::now() >= wait.deadline;
+    let was_long_wait = wait.duration >= timeout / 2;
+    if has_timed_out && was_long_wait && error.may_be_committed() {
+        // Omit the cause. It would blame the leader, which has received the write, but had too little time.
+        return format!("not confirmed (it may still be committed): {}", describe_long_wait(timeout, wait.duration));
+    }
+
+    let seconds = wait.duration.as_secs_f64();
+    let reason = describe_write_error(error);
+    format!("the write waited {seconds:.1} s for an earlier write to this key, and then failed: {reason}")
 }
 
 /// Explains that a write has spent most of its timeout waiting for earlier writes.

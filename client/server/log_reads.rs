@@ -15,26 +15,25 @@ use std::time::Duration;
 use raft_lab::event::EntryText;
 use raft_lab::http::Response;
 use raft_lab::session::no_answer::NoAnswer;
+use raft_lab::settings::cluster::Cluster;
 use raft_lab::types::{Command, EntryId, Index, KeyWrite, LOG_KEY, NodeId, WriteKind};
 use raft_lab::wire::client::{Answer, Request};
 
-use super::gateway::Gateway;
 use super::response::{error_response, json_response, node_down_response, retry_later_response};
 use crate::json::{Json, members};
+use crate::net::Config;
 use crate::net::pagination::ResponsePage;
 use crate::net::status::poll_node;
-use crate::terminal::options::Options;
 
 /// Short, because a waiting read occupies one of the browser's six connections to this server.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-pub fn read(gateway: &Gateway, node: NodeId, from: Index) -> Result<Response, Response> {
-    let cluster = &gateway.options.cluster;
+pub fn read(cluster: &Cluster, node: NodeId, from: Index) -> Result<Response, Response> {
     if cluster.address(node).is_none() {
         return Err(error_response(404, cluster.not_a_member_error(node)));
     }
 
-    let page = fetch_page(&gateway.options, node, from).map_err(|reason| node_down_response(node, &reason))?;
+    let page = fetch_page(cluster, node, from).map_err(|reason| node_down_response(node, &reason))?;
     match page.end {
         Answer::End { next, commit } => {
             Ok(json_response(200, members! { entries: entries_json(page.items), next: next, committed: commit }))
@@ -44,9 +43,9 @@ pub fn read(gateway: &Gateway, node: NodeId, from: Index) -> Result<Response, Re
     }
 }
 
-fn fetch_page(options: &Options, node: NodeId, from: Index) -> Result<ResponsePage, NoAnswer> {
+fn fetch_page(cluster: &Cluster, node: NodeId, from: Index) -> Result<ResponsePage, NoAnswer> {
     // The poll finds the node even if the addresses are not listed in the order of the ids.
-    let polled_node = poll_node(&Options { timeout: TIMEOUT, ..options.clone() }, node)?;
+    let polled_node = poll_node(&Config::quiet(cluster, TIMEOUT), node)?;
     polled_node.status?;
 
     let mut connection = polled_node.connection.ok_or(NoAnswer::from("the connection was closed"))?;

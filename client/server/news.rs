@@ -1,7 +1,6 @@
 //! Handles `GET /page/news`, with which the web page polls for the log lines of all nodes.
 //!
-//! The lines come from the *tape*, which is the server's buffer of log lines. The response also has the *verdict*,
-//! which is the result of checking the lines against Raft's safety properties.
+//! The lines come from the tape. The response also has their verdict.
 //!
 //! The server always responds immediately. The page cannot hold a connection open, because a browser allows only six
 //! connections per server across all tabs. To resume at its previous position, the page sends the last ID that it
@@ -9,8 +8,9 @@
 
 use raft_lab::http::{Head, Response};
 
-use super::gateway::{Gateway, LineSource};
 use super::response::json_response;
+use super::restart::Restarter;
+use super::site::{Site, Source};
 use crate::json::{Json, members};
 use crate::page::line::TapeLine;
 use crate::page::tape::Tape;
@@ -48,8 +48,8 @@ impl TapeCursor {
 }
 
 /// Returns the lines and the verdict that are new since the page's last request.
-pub fn page_updates(gateway: &Gateway, head: &Head) -> Response {
-    let tape = &gateway.tape;
+pub fn page_updates(site: &Site, head: &Head) -> Response {
+    let tape = &site.tape;
     let resume_cursor = TapeCursor::from_request(head, tape);
     let mut cursor = resume_cursor.unwrap_or_default();
 
@@ -64,14 +64,20 @@ pub fn page_updates(gateway: &Gateway, head: &Head) -> Response {
         cursor.verdict_version = verdict.version;
     }
 
+    let (source, size, restarter) = match &site.source {
+        Source::Live { controls, .. } => ("live", controls.cluster.size(), &controls.restarter),
+        Source::Replay { size } => ("replay", *size, &Restarter::Manual),
+        Source::StoriesOnly => ("stories", 0, &Restarter::Manual),
+    };
+
     // The page cannot resume if the tape has evicted lines that the page has not received.
     let has_resumed = resume_cursor.is_some() && !update.has_gap;
     let body = members! {
-        size: cluster_size(gateway),
+        size: size,
         resumed: has_resumed,
         // Tells the page how a stopped node can be restarted.
-        revive: gateway.restarter.name(),
-        source: source_name(gateway.source),
+        revive: restarter.name(),
+        source: source,
         // The page sends this back as its next `Last-Event-ID`.
         place: cursor.event_id(tape),
         // If true, further lines are ready, and the page asks again at once.
@@ -82,20 +88,4 @@ pub fn page_updates(gateway: &Gateway, head: &Head) -> Response {
         idle: update.since_last_line.as_millis() as u64,
     };
     json_response(200, body)
-}
-
-fn cluster_size(gateway: &Gateway) -> u64 {
-    match gateway.source {
-        LineSource::Live => gateway.options.cluster.size(),
-        LineSource::Replay { size } => size,
-        LineSource::StoriesOnly => 0,
-    }
-}
-
-fn source_name(source: LineSource) -> &'static str {
-    match source {
-        LineSource::Live => "live",
-        LineSource::Replay { .. } => "replay",
-        LineSource::StoriesOnly => "stories",
-    }
 }

@@ -11,9 +11,9 @@ use raft_lab::session::endpoints::Target;
 use raft_lab::text::unpoisoned;
 use raft_lab::types::EntryId;
 
+use crate::net::Config;
+use crate::net::write_error::WriteError;
 use crate::net::writer::Writer;
-use crate::terminal::options::Options;
-use crate::terminal::output::Failure;
 
 /// The maximum number of items in a pool.
 const MAX_IDLE: usize = 128;
@@ -47,51 +47,40 @@ impl<T> Pool<T> {
     }
 }
 
-/// Idle sessions for writes to keys, and for appends from the web page.
-pub type WriterPool = Pool<Writer>;
-
-/// The error for a write that the cluster has rejected, or has not confirmed.
-pub struct WriteError {
-    pub failure: Failure,
-    /// True if the write has been sent, and may still be committed despite the error.
-    pub may_be_committed: bool,
+pub struct WriterPool {
+    pub config: Config,
+    idle: Pool<Writer>,
 }
 
 impl WriterPool {
-    /// Sends the change to `target`, and waits until it is committed. A `deadline` shortens the timeout in `options`.
+    pub fn new(config: Config) -> WriterPool {
+        WriterPool { config, idle: Pool::default() }
+    }
+
+    /// Sends the change to `target`, and waits until it is committed. A `deadline` shortens the timeout.
     ///
     /// Returns the id of the change's log entry. The id is `None` if the change had to be retried, and the cluster no
     /// longer remembers the id from the first attempt.
     pub fn write(
         &self,
-        options: &Options,
         target: Target,
         change: Change,
         deadline: Option<Instant>,
     ) -> Result<Option<EntryId>, WriteError> {
-        let idle_writer = self.take(|writer| writer.is_configured_for(options, target));
+        let idle_writer = self.idle.take(|writer| writer.target() == target);
         let mut writer = match idle_writer {
             Some(writer) => writer,
             // The changes come from unrelated HTTP requests, so none of them depends on an earlier one.
-            None => Writer::for_independent_changes(options, target),
+            None => Writer::for_independent_changes(&self.config, target),
         };
         writer.set_deadline(deadline);
 
-        match writer.write(change) {
-            Ok(entry_id) => {
-                self.put(writer);
-                Ok(entry_id)
-            }
-            Err(failure @ Failure::WriteRejected(_)) => {
-                // The cluster has answered, so nothing is pending.
-                self.put(writer);
-                Err(WriteError { failure, may_be_committed: false })
-            }
-            Err(failure) => {
-                // Do not return the writer to the pool. Its next write would have to wait for the outcome of this one.
-                Err(WriteError { failure, may_be_committed: writer.may_be_committed() })
-            }
+        let result = writer.write(change);
+        // After a failure, the writer's next write would have to wait for the outcome of this one.
+        if !matches!(result, Err(WriteError::Failed { .. })) {
+            self.idle.put(writer);
         }
+        result
     }
 }
 

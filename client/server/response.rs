@@ -1,15 +1,15 @@
-//! Builds the HTTP server's responses that have a JSON body.
+//! Builds the HTTP server's responses that have a JSON body, and words the errors of `net` for an HTTP client, which
+//! may have neither Docker nor a shell.
 //!
 //! `members!` lists the members of a JSON object: `members! { error: "no leader" }` is sent as `{"error":"no leader"}`.
 
 use raft_lab::http::Response;
+use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::NodeId;
 
-use super::pool::WriteError;
 use crate::json::{Json, members};
-use crate::net::advice::RESOURCE_ERROR_HELP;
-use crate::net::connection::is_resource_error;
-use crate::terminal::output::Failure;
+use crate::net::error::{Details, Error, Help};
+use crate::net::write_error::WriteError;
 
 /// Returns a response with a single-line JSON body.
 pub fn json_response(status: u16, body: impl Into<Json>) -> Response {
@@ -37,16 +37,49 @@ pub fn retry_later_response(reason: &str) -> Response {
     error_response(503, reason).with("Retry-After", 1)
 }
 
-/// Returns 507 (Insufficient Storage) if the cluster has rejected the write, and 503 (Service Unavailable) if the
-/// cluster has not confirmed it.
-pub fn failed_write_response(error: &WriteError) -> Response {
-    if let Failure::WriteRejected(reason) = &error.failure {
-        return error_response(507, reason);
+/// Describes the error in one line.
+pub fn describe_error(error: &Error) -> String {
+    let mut text = error.headline();
+
+    let is_cluster_down = matches!(error.help.as_deref(), Some(Help::EndOutage(outage)) if outage.is_total());
+    match &error.details {
+        Details::Diagnosis(diagnosis) => text += &format!(". {}", diagnosis.trim_suffix(".")),
+        Details::Findings(_) if is_cluster_down => text += "; no node is reachable",
+        Details::Findings(findings) => {
+            for finding in findings {
+                text += &format!("; {finding}");
+            }
+        }
     }
 
-    let body = members! { error: error.failure.message(), may_still_happen: error.may_be_committed };
-    let response = json_response(503, body);
-    if error.may_be_committed {
+    match error.help.as_deref() {
+        Some(Help::Text(help)) => text += &format!("; {help}"),
+        Some(Help::EndOutage(_)) => text += "; help: see GET /admin/cluster",
+        Some(Help::SlowDisk(node)) => {
+            text += &format!("; help: the disk of {node} is slow. Try again, or move its data to a faster disk");
+        }
+        Some(Help::ReadKey { purpose, .. }) => text += &format!("; help: read the list {purpose}"),
+        None => {}
+    }
+    text
+}
+
+/// Like the server's own errors, the text starts with the verdict, such as `not written`.
+pub fn describe_write_error(error: &WriteError) -> String {
+    match error {
+        WriteError::Rejected(reason) => reason.clone(),
+        WriteError::Failed { pending: None, cause } => describe_error(cause),
+        WriteError::Failed { pending: Some(pending), cause } => {
+            let cause = describe_error(cause);
+            format!("{}: {} ({}): {cause}", pending.verdict(), pending.preview, pending.commit_possibility())
+        }
+    }
+}
+
+/// Returns the response for a write that the cluster has not confirmed.
+pub fn failed_write_response(reason: &str, may_be_committed: bool) -> Response {
+    let response = json_response(503, members! { error: reason, may_still_happen: may_be_committed });
+    if may_be_committed {
         // Do not suggest a retry, because it could apply the write twice.
         return response;
     }
@@ -54,13 +87,13 @@ pub fn failed_write_response(error: &WriteError) -> Response {
 }
 
 /// Returns the response for a request whose node is unreachable, or could not be asked.
-pub fn node_down_response(node: NodeId, reason: &str) -> Response {
-    let message = if is_resource_error(reason) {
-        format!("the web server could not ask {node}: {reason}; {RESOURCE_ERROR_HELP}")
+pub fn node_down_response(node: NodeId, reason: &NoAnswer) -> Response {
+    let message = if reason.kind == NoAnswerKind::OutOfResources {
+        format!("the web server could not ask {node}: {}", describe_error(&reason.clone().into()))
     } else {
         format!("{node} does not answer: {reason}; help: start it if it is stopped, or use the port of another node")
     };
 
-    let body = members! { error: message, node: Json::string(node), why: reason };
+    let body = members! { error: message, node: Json::string(node), why: Json::string(reason) };
     json_response(503, body).with("Retry-After", 1)
 }

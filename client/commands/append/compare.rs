@@ -210,7 +210,8 @@ impl StoredData {
 
     fn read_page(&mut self, request: Request) -> Result<Page, Failure> {
         self.leader.begin_request();
-        self.leader.run(&mut IdempotentRequest::page(request))
+        let page = self.leader.run(&mut IdempotentRequest::page(request))?;
+        Ok(page)
     }
 }
 

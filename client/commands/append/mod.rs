@@ -71,7 +71,7 @@ of an option, use the form with =:
 
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     reject_option_like_words(&COMMAND, arguments)?;
-    let writer = Writer::from_arguments(options, arguments)?;
+    let writer = options.writer(arguments)?;
     if arguments.positional.is_empty() {
         return Err(Failure::Usage("append expects TEXT…, or - to read standard input".to_string()));
     }

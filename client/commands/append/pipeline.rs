@@ -75,7 +75,7 @@ fn write_until_done(
         let mut committed = Vec::new();
         let wait_result = match resume_checker {
             Some(checker) => checker.wait_for_checked_commits(writer, &mut committed),
-            None => writer.wait_for_commits(&mut committed),
+            None => writer.wait_for_commits(&mut committed).map_err(Failure::from),
         };
 
         // Some changes may have been committed even if the wait has failed, so print them first.

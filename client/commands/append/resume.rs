@@ -30,6 +30,7 @@ use super::refusals::RefusalReporter;
 use crate::net::resume_token::ResumeToken;
 use crate::net::writer::{ResumePoint, Writer};
 use crate::terminal::output::{Failure, print_stderr};
+use crate::terminal::runner::client_command;
 
 pub struct ResumeChecker {
     /// Reads the entries back from the leader.
@@ -49,7 +50,13 @@ impl ResumeChecker {
         input: &ChangeReceiver,
         refusals: &mut RefusalReporter,
     ) -> Result<Self, Failure> {
-        let ResumePoint { committed: old_line_count, skipped: skipped_line_count } = writer.resume(token)?;
+        let Some(ResumePoint { committed: old_line_count, skipped: skipped_line_count }) = writer.resume(token)? else {
+            let log_command = client_command(&writer.config().cluster, "log");
+            return Err(Failure::Failed(format!(
+                "--resume {token}: the session has expired, or belongs to another cluster; nothing was appended\n\
+                 help: find the last appended line with `{log_command}` or `get`, and append the rest"
+            )));
+        };
         if skipped_line_count > 0 {
             print_stderr(format_args!(
                 "client: skipping the first {skipped_line_count} lines, which are already appended\n"

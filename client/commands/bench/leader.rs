@@ -12,27 +12,29 @@ use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};
 use raft_lab::types::MAX_NUMBER;
 use raft_lab::wire::client::Request;
 
+use crate::net::Config;
 use crate::net::cluster_connection::ClusterConnection;
+use crate::net::error::Error;
 use crate::net::status::{poll_all, statuses_of};
+use crate::terminal::advice::describe_error;
 use crate::terminal::options::Options;
-use crate::terminal::output::Failure;
 
 /// If any node is running, waits for a leader, so that the benchmark does not measure an election.
 pub fn wait_for_leader(options: &Options) {
-    let Ok(polled_nodes) = poll_all(options) else { return };
+    let Ok(polled_nodes) = poll_all(&options.net_config()) else { return };
     let answering_node_count = statuses_of(&polled_nodes).count();
     if answering_node_count == 0 {
         return;
     }
 
     // Without a leader the benchmark still runs, and reports the errors.
-    let mut connection = ClusterConnection::new(options, Target::Leader);
+    let mut connection = ClusterConnection::new(&options.net_config(), Target::Leader);
     let _ = connect_to_leader(&mut connection);
 }
 
 /// Finds the leader by reading past the end of the log, which returns no entries. A follower redirects the read, and a
 /// leader answers it only if it can reach a majority.
-fn connect_to_leader(connection: &mut ClusterConnection) -> Result<(), Failure> {
+fn connect_to_leader(connection: &mut ClusterConnection) -> Result<(), Error> {
     let mut read_past_end = IdempotentRequest::page(Request::Log { from: MAX_NUMBER, local: false });
     connection.run(&mut read_past_end)?;
     Ok(())
@@ -69,9 +71,7 @@ impl LeaderSearch {
             }
         }
 
-        let search_options = Options { timeout, ..options.clone() };
-        let mut connection = ClusterConnection::new(&search_options, Target::Leader);
-        connection.is_quiet = true;
+        let mut connection = ClusterConnection::new(&Config::quiet(&options.cluster, timeout), Target::Leader);
         let result = self.search(&mut connection);
 
         self.last_search = Some(FinishedSearch { ended_at: Instant::now(), result: result.clone() });
@@ -86,16 +86,16 @@ impl LeaderSearch {
                 let address = connection.route.address().unwrap_or_default();
                 Ok(address.to_string())
             }
-            Err(failure) => {
-                self.full_error = Some(failure.message().to_string());
-                Err(short_error(connection, &failure))
+            Err(error) => {
+                self.full_error = Some(describe_error(&error));
+                Err(short_error(connection, error))
             }
         }
     }
 }
 
 /// Describes a failed search briefly, so that the benchmark report can count identical errors together.
-fn short_error(connection: &ClusterConnection, failure: &Failure) -> NoAnswer {
+fn short_error(connection: &ClusterConnection, error: Error) -> NoAnswer {
     // An endpoint is the address of one node. Prefer `TooManyConnections`, which is more specific.
     for endpoint in &connection.route.endpoints().all {
         if let Some(problem) = &endpoint.problem
@@ -105,9 +105,5 @@ fn short_error(connection: &ClusterConnection, failure: &Failure) -> NoAnswer {
         }
     }
 
-    match &connection.timeout_outcome {
-        // The summary of a timeout, such as `no leader was found`.
-        Some(summary) => NoAnswer::from(summary.as_str()),
-        None => NoAnswer::from(failure.message()),
-    }
+    NoAnswer::from(error.summary)
 }

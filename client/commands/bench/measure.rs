@@ -43,13 +43,13 @@ pub fn run_clients(
     thread::sleep(remaining_warm_up);
     let poll_at_start = match early_poll {
         Some(poll) => Ok(poll),
-        None => poll_all(&workload.options),
+        None => poll_all(&workload.options.net_config()),
     };
 
     let progress = ProgressLine::new();
     wait_for_end_of_measurement(workload, shared, &clients, &progress);
 
-    let poll_at_end = poll_all(&workload.options);
+    let poll_at_end = poll_all(&workload.options.net_config());
     let operation_count = shared.measured_operations.load(Ordering::Relaxed);
     progress.finish(format_args!("{operation_count} operations"));
 

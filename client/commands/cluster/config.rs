@@ -13,7 +13,7 @@ use raft_lab::types::{MAX_CLUSTER_SIZE, NodeId};
 
 use crate::local_node;
 use crate::log_output::kept_runs::LOCAL_RUNS_DIR;
-use crate::net::status::loopback_cluster;
+use crate::terminal::options::loopback_cluster;
 use crate::terminal::options::{Arguments, parse_integer};
 use crate::terminal::output::Failure;
 use crate::terminal::runner::FIRST_LOCAL_PORT;

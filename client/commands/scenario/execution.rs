@@ -48,7 +48,7 @@ pub fn run_scenario(config: &ScenarioConfig, scenario: &RunnableStory, is_first:
 
     let nodes = prepare_nodes(config, scenario, &settings)?;
     let mut harness = Harness::new(nodes, narrator, settings.heartbeat_interval);
-    harness.check_quorum_timeout = usable_check_quorum_timeout(scenario, &settings, harness.options.timeout);
+    harness.check_quorum_timeout = usable_check_quorum_timeout(scenario, &settings, harness.config.timeout);
     let mut result = execute_steps(&mut harness, scenario);
     let (narrator, output_by_node) = harness.tear_down();
 
@@ -91,7 +91,7 @@ fn prepare_nodes(
     settings: &Settings,
 ) -> Result<ScenarioNodes, Failure> {
     if config.is_live {
-        return ScenarioNodes::attach(config.options);
+        return ScenarioNodes::attach(&config.options.net_config());
     }
 
     let pre_vote_flag = if settings.pre_vote { "--pre-vote=on" } else { "--pre-vote=off" };

@@ -14,7 +14,7 @@ pub fn fit_to_cluster(options: &Options, scenarios: Vec<RunnableStory>) -> Resul
         check_size(options, scenario)?;
     }
 
-    let polled = poll_all(options)?;
+    let polled = poll_all(&options.net_config())?;
     let Some(pre_vote) = common_pre_vote(statuses_of(&polled)).map_err(Failure::Usage)? else {
         // The nodes do not report the setting, or are stopped. In the second case, each scenario will say so.
         return Ok(scenarios);
@@ -29,7 +29,7 @@ fn check_size(options: &Options, scenario: &RunnableStory) -> Result<(), Failure
     }
 
     let need = format!("{} needs {} nodes", scenario.name, scenario.size);
-    let message = match SizeMismatch::poll(options) {
+    let message = match SizeMismatch::poll(&options.net_config()) {
         Some(mismatch) => format!("{need}, and {mismatch}"),
         None => format!("{need}, but the cluster has {actual_size}; {USE_TEMPORARY_CLUSTER}"),
     };

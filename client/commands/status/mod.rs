@@ -6,22 +6,18 @@
 //! Each node is described by a [`PolledNode`], which holds its status or the reason why it has not answered, and its
 //! active faults.
 
-mod diagnosis;
 mod json;
+mod missing_connections;
 mod notes;
-mod setup_mistakes;
 mod table;
 mod trust;
 
-use raft_lab::wire::client::NodeStatus;
-
-use crate::net::advice::{UnreachableNodes, heal_hint, join_sentences, majority_help, specific_help};
-use crate::net::connection::is_other_service;
+use crate::net::diagnosis::{diagnose, find_outage};
+use crate::net::error::{Error, Help};
 use crate::net::status::{PolledNode, SizeMismatch, node_failures, poll_all, statuses_of};
+use crate::terminal::advice::{recovery_hint, warn_of_size_mismatch};
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ignore_closed_output, print_ignoring_closed_output, print_raw};
-use diagnosis::{AbsentNodes, NodeReport, find_commit_problem};
-use setup_mistakes::describe_cluster_mismatch;
 
 pub const COMMAND: Command = Command {
     usage: "status [--json]",
@@ -74,15 +70,15 @@ The exit code is 1 if no node answered, or if the client could not ask them all.
 fn run(options: &Options, arguments: &Arguments) -> Result<(), Failure> {
     arguments.expect_no_positional("status")?;
 
-    let mut nodes = poll_all(options)?;
+    let mut nodes = poll_all(&options.net_config())?;
     for node in &mut nodes {
         node.query_faults();
     }
 
     // With one address, the user asks about that node alone.
     let has_several_addresses = nodes.len() > 1;
-    if has_several_addresses && let Some(mismatch) = SizeMismatch::find(options, statuses_of(&nodes)) {
-        mismatch.warn(options);
+    if has_several_addresses && let Some(mismatch) = SizeMismatch::find(&options.cluster, statuses_of(&nodes)) {
+        warn_of_size_mismatch(mismatch);
     }
 
     if arguments.has("--json") {
@@ -103,73 +99,22 @@ fn print_text_report(options: &Options, nodes: &[PolledNode]) -> Result<(), Fail
     let notes = notes::collect_notes(options, nodes);
     print_ignoring_closed_output(&format!("{table}{notes}"))?;
 
-    if let Some(problem) = find_cluster_problem(options, nodes) {
+    let outage = find_outage(&options.cluster, node_failures(nodes), nodes);
+    let hint = recovery_hint(&outage).unwrap_or("Check the connections, and see the lines above".to_string());
+    if let Some(problem) = diagnose(nodes, Some(&hint)) {
         print_ignoring_closed_output(&format!("{problem}\n"))?;
     }
     Ok(())
 }
 
-/// Returns the last line of the report, if the answers show that the nodes are not one cluster or cannot commit.
-fn find_cluster_problem(options: &Options, nodes: &[PolledNode]) -> Option<String> {
-    if let Some(setup_mistake) = describe_cluster_mismatch(nodes) {
-        return Some(setup_mistake);
-    }
-
-    let mut answers = Vec::new();
-    for node in nodes {
-        if let Ok(status) = &node.status {
-            answers.push(NodeReport { status, active_faults: node.faults.as_deref().unwrap_or_default() });
-        }
-    }
-    // Without any answer, there is nothing to diagnose.
-    let first_status = answers.first()?.status;
-
-    let absent = classify_absent_nodes(nodes, first_status.size);
-    let hint = recovery_hint(options, nodes);
-    find_commit_problem(&answers, absent, hint.as_deref())
-}
-
-/// Determines what is known about the nodes that have not answered.
-fn classify_absent_nodes(nodes: &[PolledNode], cluster_size: u64) -> AbsentNodes {
-    let lacks_addresses = nodes.len() < cluster_size as usize;
-    // If another kind of server has answered at a node's address, the node itself was not asked.
-    let has_wrong_address = nodes.iter().any(|node| node.status.as_ref().is_err_and(is_other_service));
-    if lacks_addresses || has_wrong_address {
-        return AbsentNodes::NotQueried;
-    }
-
-    let are_all_stopped = node_failures(nodes).all(|(_, error_kind)| error_kind.is_stopped());
-    if are_all_stopped { AbsentNodes::Stopped } else { AbsentNodes::MaybeRunning }
-}
-
-/// Tells the user how to bring back the unreachable nodes, and how to remove injected faults, if there are any. The
-/// diagnosis shows this hint only if some node reaches a majority, and the cluster is still blocked.
-fn recovery_hint(options: &Options, nodes: &[PolledNode]) -> Option<String> {
-    let unreachable = UnreachableNodes::new(node_failures(nodes));
-    let statuses: Vec<&NodeStatus> = statuses_of(nodes).collect();
-    let restart_hint = unreachable.hint_after_data_loss(options.runner(), &statuses);
-
-    let fault_hint = if nodes.iter().any(has_faults) { Some(heal_hint(options)) } else { None };
-    join_sentences(&[restart_hint, fault_hint])
-}
-
-fn has_faults(node: &PolledNode) -> bool {
-    node.faults.as_ref().is_some_and(|faults| !faults.is_empty())
-}
-
 /// Returns the error for the case that no node has answered.
 fn no_answer_failure(options: &Options, nodes: &[PolledNode]) -> Failure {
-    // Some errors, such as an answer from another service, have a help text of their own. Otherwise, suggest starting
-    // the nodes.
-    let mut errors = nodes.iter().filter_map(|node| node.status.as_ref().err());
-    let help = match errors.find_map(specific_help) {
-        Some(help) => help.to_string(),
-        None => {
-            let unreachable = UnreachableNodes::new(node_failures(nodes));
-            majority_help(options, &unreachable, &[])
-        }
+    // Some errors, such as an answer from another service, have a help text of their own.
+    let help = match node_failures(nodes).find_map(|(_, kind)| kind.help()) {
+        Some(text) => Help::Text(text.to_string()),
+        None => Help::EndOutage(find_outage(&options.cluster, node_failures(nodes), nodes)),
     };
 
     let addresses: Vec<&str> = options.cluster.members().map(|(_, address)| address).collect();
-    Failure::Failed(format!("no node answered at {}\n{help}", addresses.join(", ")))
+    Error::new(format!("no node answered at {}", addresses.join(", "))).with_help(help).into()
 }

@@ -6,9 +6,10 @@
 
 use raft_lab::wire::client::{NodeStatus, SLOW_SYNC};
 
-use super::setup_mistakes::{describe_cluster_mismatch, describe_missing_connections, poll_missing_connections};
+use super::missing_connections::{describe_missing_connections, poll_missing_connections};
 use super::trust::format_trust_warnings;
 use crate::commands::fault::describe_fault;
+use crate::net::diagnosis::describe_cluster_mismatch;
 use crate::net::status::{PolledNode, find_leader_status, statuses_of};
 use crate::terminal::options::Options;
 

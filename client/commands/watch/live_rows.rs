@@ -17,7 +17,7 @@ use super::heartbeats::HeartbeatGroup;
 use super::rows::{RowBuilder, WatchRow};
 use super::story_faults::{FaultGroup, parse_fault};
 use crate::log_output::feed::WatchedLine;
-use crate::net::faults::join_nodes;
+use crate::net::node_list::join_nodes;
 use crate::terminal::bottom_rows::{BottomRows, Row};
 use crate::terminal::screen::Screen;
 use crate::terminal::width::wrap;

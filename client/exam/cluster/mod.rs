@@ -75,7 +75,7 @@ fn serve_page(nodes: &StudentNodes, arguments: &Arguments) -> Result<ClusterPage
         Ok(()) => Ok(RESTARTED.to_string()),
         Err(error) => Err(error.message().to_string()),
     });
-    server::serve_cluster(&cluster, arguments, start_node, Box::new(nodes.clone()))
+    server::serve_python_cluster(cluster, arguments, start_node, Box::new(nodes.clone()))
 }
 
 fn help_text(page: &ClusterPage) -> String {

@@ -20,7 +20,6 @@ use crate::exam::student::network::Network;
 use crate::exam::student::processes::Processes;
 use crate::net::faults::FaultResults;
 use crate::server::nodes::{APPEND_TIMEOUT, NodeControl};
-use crate::server::pool::{WriteError, WriterPool};
 use crate::terminal::output::Failure;
 
 /// The interval at which newly recorded calls between the nodes are sent to the web page.
@@ -144,10 +143,9 @@ impl StudentNodes {
 impl NodeControl for StudentNodes {
     /// Finds the leader and asks it to append `text`, as the client in the course assignment does. On success, returns
     /// `None`, because a student's node reports no entry ID.
-    fn append(&self, text: &Arc<str>, _: &WriterPool) -> Result<Option<EntryId>, WriteError> {
+    fn append(&self, text: &Arc<str>) -> Result<Option<EntryId>, String> {
         let Some(leader) = self.wait_for_leader() else {
-            let failure = Failure::Failed("no node reports that it is the leader".to_string());
-            return Err(WriteError { failure, may_be_committed: false });
+            return Err("no node reports that it is the leader".to_string());
         };
 
         let params = vec![Value::Text(text.to_string())];
@@ -157,13 +155,12 @@ impl NodeControl for StudentNodes {
         thread::sleep(2 * PAGE_UPDATE_INTERVAL);
 
         if !call.returned_truthy() {
-            let failure = Failure::Failed(format!("{leader} says {}", call.response_text()));
-            return Err(WriteError { failure, may_be_committed: true });
+            return Err(format!("{leader} says {}", call.response_text()));
         }
         Ok(None)
     }
 
-    fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> Result<FaultResults, Failure> {
+    fn send_faults(&self, faults: &[(NodeId, Vec<Fault>)]) -> Result<FaultResults, String> {
         Ok(faults.iter().map(|(node, node_faults)| (*node, self.apply_faults(*node, node_faults))).collect())
     }
 
@@ -176,10 +173,5 @@ impl NodeControl for StudentNodes {
         let text =
             "restarting all nodes; node_1 and node_3 get the same timeout, and both start an election in 6 to 10 s";
         Ok(text.to_string())
-    }
-
-    /// These are not the project's own nodes, so they have no key/value API.
-    fn is_builtin(&self) -> bool {
-        false
     }
 }

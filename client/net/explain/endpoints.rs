@@ -1,8 +1,4 @@
 //! Finds out why each address of the cluster has not served a request. The messages for the user are built from this.
-//!
-//! The information comes from the request's [`Route`]. A route requests the status at each address (an [`Endpoint`]),
-//! records the results, and keeps a connection to the one node that it selects for the request. Its field `target` says
-//! which nodes may be selected. A problem is a [`NoAnswer`]: a kind and a message.
 
 use raft_lab::session::endpoints::{Endpoint, Target};
 use raft_lab::session::no_answer::{NoAnswer, NoAnswerKind};

@@ -1,23 +1,40 @@
-//! Formats the messages that explain why a request is still pending or has failed. `cluster_connection.rs` calls these
-//! functions. `timeout.rs` formats the error for a timeout, and `two_clusters.rs` that for the address of another
-//! cluster. `endpoints.rs` finds out what is wrong at each address.
+//! Explains why a request is still pending or has failed. `timeout.rs` builds the error for a timeout, and
+//! `two_clusters.rs` that for the address of another cluster. `endpoints.rs` finds out what is wrong at each address.
 //!
-//! The request's [`Route`] has recorded the result of contacting each address of the cluster (an *endpoint*).
-//! `route.target` says which nodes may serve the request.
+//! The request's [`Route`] has recorded the result of contacting each endpoint.
 
 mod endpoints;
 mod timeout;
+#[cfg(test)]
+mod timeout_tests;
 mod two_clusters;
 
 use raft_lab::session::endpoints::{Endpoint, Target};
+use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::session::route::Route;
 use raft_lab::settings::cluster::Cluster;
 
-use crate::net::advice::nodes_with_verb;
-use crate::net::connection::{Connection, is_other_service};
+use super::config::Config;
+use super::connection::Connection;
+use super::error::Error;
+use super::node_list::nodes_with_verb;
 use endpoints::{endpoint_label, has_unready_node, is_leader_busy, is_unconfirmed_by_leader, unanswered_endpoints};
-pub use timeout::timeout_error;
 use two_clusters::NOT_ONE_CLUSTER;
+
+/// Returns the error for a request that the route has given up.
+pub fn give_up_error(route: &Route<Connection>, config: &Config) -> Error {
+    if route.is_blocked_by_other_cluster() {
+        return two_clusters::error(route);
+    }
+    if let Target::Node(node) = route.target
+        && !route.keeps_searching
+    {
+        return timeout::single_attempt_error(route, node, &config.cluster);
+    }
+
+    let polled_nodes = timeout::poll_if_useful(route, config);
+    timeout::error(route, config, &polled_nodes)
+}
 
 /// Describes why the request is waiting. For example: `no leader found yet; node_2 and node_3 are unreachable`.
 pub fn wait_reason(route: &Route<Connection>, cluster: &Cluster) -> String {
@@ -80,16 +97,19 @@ fn any_node_knows_leader(route: &Route<Connection>) -> bool {
 
 /// Returns the first address at which the reply did not come from a node, but from a web server for example.
 fn address_of_other_service(route: &Route<Connection>) -> Option<&str> {
-    let mut endpoints = route.endpoints().all.iter();
-    let endpoint = endpoints.find(|endpoint| endpoint.problem.as_ref().is_some_and(is_other_service))?;
-    Some(&endpoint.address)
+    for endpoint in &route.endpoints().all {
+        if endpoint.problem.as_ref().is_some_and(|problem| problem.kind == NoAnswerKind::OtherService) {
+            return Some(&endpoint.address);
+        }
+    }
+    None
 }
 
-/// Formats the error for a request that the connected node has rejected. Used when retrying on another node cannot
+/// Returns the error for a request that the connected node has rejected. Used when retrying on another node cannot
 /// help. For example: `node_2 at 127.0.0.1:26002 is not the leader (node_1 is); no other node was tried`.
-pub fn rejection_error(route: &Route<Connection>, reason: &str) -> String {
+pub fn rejection_error(route: &Route<Connection>, reason: &str) -> Error {
     let connected_node = route.status().map(|status| status.node);
     let connected_address = route.address().unwrap_or_default();
     let label = endpoint_label(connected_node, connected_address);
-    format!("{label} {reason}")
+    Error::new(format!("{label} {reason}"))
 }

@@ -1,4 +1,4 @@
-//! The parts of the error for a request that no node may get, because the addresses lead to several clusters.
+//! The error for a request that no node may get, because the addresses lead to several clusters.
 //!
 //! ```text
 //! the nodes at these addresses are not one cluster
@@ -13,13 +13,13 @@ use raft_lab::session::route::Route;
 
 use super::endpoints::endpoint_problem;
 use crate::net::connection::Connection;
+use crate::net::error::{Details, Error, Help};
 
 pub const NOT_ONE_CLUSTER: &str = "the nodes at these addresses are not one cluster";
-pub const HELP: &str = "help: the client uses only the cluster that a majority of the addresses belongs to. Correct \
-                        CLUSTER or --cluster. If the list is right, follow \"Rebuild the cluster\" in \
-                        client/docs/data.md";
+const HELP: &str = "help: the client uses only the cluster that a majority of the addresses belongs to. Correct \
+                    CLUSTER or --cluster. If the list is right, follow \"Rebuild the cluster\" in client/docs/data.md";
 
-pub fn describe_endpoints(route: &Route<Connection>) -> Vec<String> {
+pub fn error(route: &Route<Connection>) -> Error {
     let mut findings = Vec::new();
     for endpoint in &route.endpoints().all {
         let problem = endpoint_problem(route, endpoint);
@@ -32,5 +32,7 @@ pub fn describe_endpoints(route: &Route<Connection>) -> Vec<String> {
         };
         findings.push(format!("{}: {finding}", endpoint.address));
     }
-    findings
+
+    let error = Error { details: Details::Findings(findings), ..Error::new(NOT_ONE_CLUSTER) };
+    error.with_help(Help::Text(HELP.to_string()))
 }

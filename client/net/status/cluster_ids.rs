@@ -8,17 +8,19 @@ use raft_lab::text::join_with_and;
 use raft_lab::types::ClusterId;
 
 use super::poll::PolledNode;
-use crate::terminal::output::Failure;
+use crate::net::error::{Error, Help};
 
 /// Fails if the nodes belong to several clusters. A node without an ID is no second cluster: it may just be new.
-pub fn check_one_cluster(nodes: &[PolledNode]) -> Result<(), Failure> {
+pub fn check_one_cluster(nodes: &[PolledNode]) -> Result<(), Error> {
     let Some(ids) = describe_cluster_ids(nodes, |polled| polled.address.clone()) else { return Ok(()) };
 
     let addresses = addresses_of_largest_cluster(nodes).join(",");
-    Err(Failure::Failed(format!(
-        "the nodes at these addresses are not one cluster, so none was changed: the cluster ID is {ids}\n\
-         help: list all nodes of one cluster, and no others. Of these addresses, one cluster has --cluster {addresses}"
-    )))
+    let problem =
+        format!("the nodes at these addresses are not one cluster, so none was changed: the cluster ID is {ids}");
+    let help = format!(
+        "help: list all nodes of one cluster, and no others. Of these addresses, one cluster has --cluster {addresses}"
+    );
+    Err(Error::new(problem).with_help(Help::Text(help)))
 }
 
 /// Lists which nodes have which cluster ID, or returns `None` if all known IDs agree. `label` names a node.

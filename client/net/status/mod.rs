@@ -1,15 +1,11 @@
 //! Polls the nodes for their status, and draws conclusions from the replies.
 //!
 //! `poll.rs` requests the status of all nodes. `faults.rs` asks a node for its active faults.
-//! `discovery.rs` finds the cluster's addresses, and `size_mismatch.rs` checks their number. `pre_vote.rs` and
-//! `cluster_ids.rs` compare the nodes. This file finds the leader and the untrusted nodes among the statuses.
-//!
-//! A node that has lost its disk is *untrusted*. Its votes do not count until the user *readmits* it with `client
-//! readmit`, which commits a log entry that registers the new disk. Each status lists the nodes that its sender
-//! distrusts, each with a reason, such as the name of a [`Distrust`].
+//! `size_mismatch.rs` checks the number of addresses. `pre_vote.rs` and `cluster_ids.rs` compare the nodes. This file
+//! finds the leader and the untrusted nodes among the statuses. Each status lists the nodes that its sender distrusts,
+//! each with a reason, such as the name of a [`Distrust`].
 
 mod cluster_ids;
-mod discovery;
 mod faults;
 mod poll;
 mod pre_vote;
@@ -21,9 +17,11 @@ use raft_lab::types::{Distrust, NodeId};
 use raft_lab::wire::client::NodeStatus;
 
 pub use cluster_ids::{check_one_cluster, describe_cluster_ids, describe_disagreement};
-pub use discovery::{discover_cluster, loopback_cluster};
 pub use faults::query_active_faults;
-pub use poll::{PolledNode, connect_with_status, node_failures, poll_all, poll_node, poll_responsive, statuses_of};
+pub use poll::{
+    PolledNode, StopEarly, check_all_were_asked, connect_with_status, node_failures, poll_all, poll_briefly, poll_node,
+    poll_once, poll_responsive, statuses_of,
+};
 pub use pre_vote::common_pre_vote;
 pub use size_mismatch::SizeMismatch;
 

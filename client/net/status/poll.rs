@@ -15,10 +15,9 @@ use raft_lab::wire::client::{Answer, NodeStatus, Request};
 use raft_lab::wire::fault::Fault;
 
 use super::faults::query_active_faults;
-use crate::net::connection::{Connection, is_resource_error, resource_error};
-use crate::os::thread::start_thread;
-use crate::terminal::options::{Audience, Options};
-use crate::terminal::output::{Failure, print_stderr};
+use crate::net::config::Config;
+use crate::net::connection::{Connection, start_request_thread};
+use crate::net::error::Error;
 
 /// A poll waits this much longer than the timeout of its threads, so that their errors are received.
 const THREAD_GRACE_PERIOD: Duration = Duration::from_millis(200);
@@ -70,7 +69,7 @@ impl PolledNode {
 
 /// Says which reply, if any, ends a poll without waiting for the other nodes.
 #[derive(Clone, Copy)]
-pub(super) enum StopEarly {
+pub enum StopEarly {
     Never,
     OnAnyReply,
     /// Like `OnAnyReply`, but gives the other nodes a moment to reply too.
@@ -99,32 +98,37 @@ struct ThreadResult {
 }
 
 /// Polls all nodes in parallel. A node that does not reply in time appears in the result with an error.
-pub fn poll_all(options: &Options) -> Result<Vec<PolledNode>, Failure> {
-    let polled_nodes = poll_with_retries(options, StopEarly::Never);
+pub fn poll_all(config: &Config) -> Result<Vec<PolledNode>, Error> {
+    let polled_nodes = poll_with_retries(config, StopEarly::Never);
     check_all_were_asked(&polled_nodes)?;
     Ok(polled_nodes)
 }
 
 /// Like [`poll_all`], but does not wait for a node that is much slower than another, such as a frozen one.
-pub fn poll_responsive(options: &Options) -> Result<Vec<PolledNode>, Failure> {
-    let polled_nodes = poll_with_retries(options, StopEarly::SoonAfterAnyReply);
+pub fn poll_responsive(config: &Config) -> Result<Vec<PolledNode>, Error> {
+    let polled_nodes = poll_with_retries(config, StopEarly::SoonAfterAnyReply);
     check_all_were_asked(&polled_nodes)?;
     Ok(polled_nodes)
 }
 
+/// Like [`poll_responsive`], but makes only one attempt.
+pub fn poll_briefly(config: &Config) -> Vec<PolledNode> {
+    poll_once(&config.cluster, PROBE_TIMEOUT.min(config.timeout), StopEarly::SoonAfterAnyReply)
+}
+
 /// Fails if this program could not ask a node. That node must not be taken to be down.
-pub(super) fn check_all_were_asked(polled_nodes: &[PolledNode]) -> Result<(), Failure> {
+pub fn check_all_were_asked(polled_nodes: &[PolledNode]) -> Result<(), Error> {
     let mut errors = polled_nodes.iter().filter_map(|polled| polled.status.as_ref().err());
-    match errors.find(|error| is_resource_error(error)) {
-        Some(error) => Err(Failure::Failed(error.to_string())),
+    match errors.find(|error| error.kind == NoAnswerKind::OutOfResources) {
+        Some(error) => Err(Error::from(error.clone())),
         None => Ok(()),
     }
 }
 
 /// Finds the node with the given id. Asks its listed address first. If the node is not found there, asks the other
 /// addresses, because the user's list need not be ordered by node id.
-pub fn poll_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer> {
-    let polled_nodes = poll_with_retries(options, StopEarly::OnReplyFrom(node));
+pub fn poll_node(config: &Config, node: NodeId) -> Result<PolledNode, NoAnswer> {
+    let polled_nodes = poll_with_retries(config, StopEarly::OnReplyFrom(node));
     let found = polled_nodes.into_iter().find(|polled| polled.node == node);
     found.ok_or("not found at any address of the cluster".into())
 }
@@ -133,11 +137,11 @@ pub fn poll_node(options: &Options, node: NodeId) -> Result<PolledNode, NoAnswer
 ///
 /// - If all nodes time out, the attempts take 3 s, 6 s and 12 s. The remaining 9 s are too short for a longer attempt.
 /// - If any node replies, the limit is only 3 s. The first attempt uses that up, so there is no retry.
-pub(super) fn poll_with_retries(options: &Options, stop_early: StopEarly) -> Vec<PolledNode> {
-    let mut attempt_timeout = PROBE_TIMEOUT.min(options.timeout);
+pub(super) fn poll_with_retries(config: &Config, stop_early: StopEarly) -> Vec<PolledNode> {
+    let mut attempt_timeout = PROBE_TIMEOUT.min(config.timeout);
     let mut waited = Duration::ZERO;
     loop {
-        let polled_nodes = poll_once(&options.cluster, attempt_timeout, stop_early);
+        let polled_nodes = poll_once(&config.cluster, attempt_timeout, stop_early);
 
         let has_wanted_reply = polled_nodes.iter().any(|polled| stop_early.is_triggered_by(polled));
         let has_any_timeout = polled_nodes.iter().any(|polled| polled.may_need_more_time);
@@ -148,41 +152,41 @@ pub(super) fn poll_with_retries(options: &Options, stop_early: StopEarly) -> Vec
         waited += attempt_timeout;
 
         // A retry is useful only if there is time for a longer attempt than the last one.
-        let max_wait = max_total_wait(options, &polled_nodes);
+        let max_wait = max_total_wait(config, &polled_nodes);
         let time_left = max_wait.saturating_sub(waited);
         if time_left <= attempt_timeout {
             return polled_nodes;
         }
 
-        if options.audience == Audience::Terminal {
-            print_wait_notice_once(max_wait);
+        if let Some(on_wait) = config.on_wait {
+            report_wait_once(on_wait, max_wait);
         }
         attempt_timeout = next_attempt_timeout(attempt_timeout).min(time_left);
     }
 }
 
 /// Returns how long all attempts together may take.
-fn max_total_wait(options: &Options, polled_nodes: &[PolledNode]) -> Duration {
+fn max_total_wait(config: &Config, polled_nodes: &[PolledNode]) -> Duration {
     let has_any_reply = polled_nodes.iter().any(|polled| polled.status.is_ok());
     if has_any_reply {
         // The silent nodes are probably frozen, so a long wait would not help.
-        options.timeout / SHORT_WAIT_DIVISOR
+        config.timeout / SHORT_WAIT_DIVISOR
     } else {
         // The client's own network or DNS may be slow.
-        options.timeout
+        config.timeout
     }
 }
 
-/// Prints the notice only on the first call in this process.
-fn print_wait_notice_once(max_wait: Duration) {
+/// Reports the wait only on the first call in this process.
+fn report_wait_once(on_wait: fn(&str), max_wait: Duration) {
     static NOTICE: Once = Once::new();
 
     let seconds = max_wait.as_secs_f64();
-    NOTICE.call_once(|| print_stderr(format_args!("client: no answer yet; waiting up to {seconds} s\n")));
+    NOTICE.call_once(|| on_wait(&format!("no answer yet; waiting up to {seconds} s")));
 }
 
 /// Polls the nodes in parallel, without retries. Returns one element per polled address, in the order of `cluster`.
-pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEarly) -> Vec<PolledNode> {
+pub fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEarly) -> Vec<PolledNode> {
     let (sender, receiver) = channel();
     let started_at = Instant::now();
 
@@ -239,13 +243,13 @@ pub(super) fn poll_once(cluster: &Cluster, timeout: Duration, stop_early: StopEa
 fn start_polling(listed_id: NodeId, address: &str, timeout: Duration, sender: &Sender<ThreadResult>) -> PolledNode {
     let address_for_thread = address.to_string();
     let sender_for_thread = sender.clone();
-    let spawned = start_thread("status", move || {
+    let spawned = start_request_thread("status", move || {
         let result = connect_with_status(&address_for_thread, timeout);
         // The send fails if the poll has already ended.
         let _ = sender_for_thread.send(ThreadResult { listed_id, result });
     });
-    if let Err(failure) = spawned {
-        let _ = sender.send(ThreadResult { listed_id, result: Err(resource_error(failure.message())) });
+    if let Err(error) = spawned {
+        let _ = sender.send(ThreadResult { listed_id, result: Err(error) });
     }
 
     PolledNode {

@@ -4,11 +4,11 @@
 
 use std::fmt;
 
+use raft_lab::settings::cluster::Cluster;
 use raft_lab::wire::client::NodeStatus;
 
 use super::poll::{StopEarly, poll_with_retries, statuses_of};
-use crate::terminal::options::{Audience, Options};
-use crate::terminal::output::print_stderr;
+use crate::net::config::Config;
 
 #[derive(Clone, Copy)]
 pub struct SizeMismatch {
@@ -19,12 +19,12 @@ pub struct SizeMismatch {
 impl SizeMismatch {
     /// Compares the list with the cluster size in `statuses`. Returns `None` if the list fits, or if the size is
     /// unknown because there is no status or the statuses disagree.
-    pub fn find<'a>(options: &Options, statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<SizeMismatch> {
+    pub fn find<'a>(cluster: &Cluster, statuses: impl IntoIterator<Item = &'a NodeStatus>) -> Option<SizeMismatch> {
         let mut sizes = statuses.into_iter().map(|status| status.size);
         let cluster_size = sizes.next()?;
         let do_nodes_agree = sizes.all(|size| size == cluster_size);
 
-        let address_count = options.cluster.size();
+        let address_count = cluster.size();
         if address_count == cluster_size || !do_nodes_agree {
             return None;
         }
@@ -32,19 +32,13 @@ impl SizeMismatch {
     }
 
     /// Like [`SizeMismatch::find`], but asks the nodes, and takes the first reply.
-    pub fn poll(options: &Options) -> Option<SizeMismatch> {
-        let polled_nodes = poll_with_retries(options, StopEarly::OnAnyReply);
-        SizeMismatch::find(options, statuses_of(&polled_nodes))
+    pub fn poll(config: &Config) -> Option<SizeMismatch> {
+        let polled_nodes = poll_with_retries(config, StopEarly::OnAnyReply);
+        SizeMismatch::find(&config.cluster, statuses_of(&polled_nodes))
     }
 
     pub fn lacks_addresses(self) -> bool {
         self.address_count < self.cluster_size
-    }
-
-    pub fn warn(self, options: &Options) {
-        if options.audience == Audience::Terminal {
-            print_stderr(format_args!("warning: {self}\n"));
-        }
     }
 }
 

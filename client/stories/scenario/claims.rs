@@ -56,7 +56,7 @@ impl ClaimChecker {
     fn wait_for_finding(&mut self, harness: &mut Harness, claim: &Claim) -> ScenarioResult<Finding> {
         // A `judge:` claim runs the safety checker, which also needs the log lines from before the story.
         let first_line = if claim.is_about_violation() { 0 } else { self.story_start_line };
-        let deadline = Instant::now() + harness.options.timeout;
+        let deadline = Instant::now() + harness.config.timeout;
         let mut idle_deadline = Instant::now() + IDLE_TIMEOUT;
 
         loop {

@@ -13,9 +13,9 @@ use raft_lab::types::NodeId;
 use raft_lab::wire::client::Request;
 use raft_lab::wire::fault::Fault;
 
+use crate::net::Config;
 use crate::net::connection::Connection;
 use crate::net::faults::{connect_to_node, receive_confirmation};
-use crate::terminal::options::Options;
 
 #[derive(Default)]
 pub struct FaultConnections {
@@ -29,16 +29,16 @@ pub struct FaultError {
 
 impl FaultConnections {
     /// Injects a list of faults into each of the given nodes. After an error, the other nodes still get theirs.
-    pub fn inject(&mut self, options: &Options, faults_by_node: &[(NodeId, Vec<Fault>)]) -> Result<(), FaultError> {
+    pub fn inject(&mut self, config: &Config, faults_by_node: &[(NodeId, Vec<Fault>)]) -> Result<(), FaultError> {
         // Send everything first, so that the nodes act at almost the same time.
         let mut sent = Vec::new();
         for (node, faults) in faults_by_node {
-            sent.push(self.send(options, *node, faults));
+            sent.push(self.send(config, *node, faults));
         }
 
         let mut first_error = None;
         for ((node, faults), connection) in faults_by_node.iter().zip(sent) {
-            match connection.and_then(|connection| confirm(options, connection, faults.len())) {
+            match connection.and_then(|connection| confirm(config, connection, faults.len())) {
                 Ok(connection) => {
                     self.by_node.insert(*node, connection);
                 }
@@ -51,10 +51,10 @@ impl FaultConnections {
     }
 
     /// Takes the node's connection or opens one, and sends the faults on it.
-    fn send(&mut self, options: &Options, node: NodeId, faults: &[Fault]) -> Result<Connection, NoAnswer> {
+    fn send(&mut self, config: &Config, node: NodeId, faults: &[Fault]) -> Result<Connection, NoAnswer> {
         let mut connection = match self.take_if_open(node) {
             Some(connection) => connection,
-            None => open(options, node)?,
+            None => open(config, node)?,
         };
 
         let requests: Vec<Request> = faults.iter().cloned().map(Request::Fault).collect();
@@ -69,15 +69,15 @@ impl FaultConnections {
     }
 }
 
-fn open(options: &Options, node: NodeId) -> Result<Connection, NoAnswer> {
-    let mut connection = connect_to_node(options, node)?;
+fn open(config: &Config, node: NodeId) -> Result<Connection, NoAnswer> {
+    let mut connection = connect_to_node(config, node)?;
     connection.send([&Request::HealOnClose])?;
-    confirm(options, connection, 1)
+    confirm(config, connection, 1)
 }
 
-fn confirm(options: &Options, mut connection: Connection, request_count: usize) -> Result<Connection, NoAnswer> {
+fn confirm(config: &Config, mut connection: Connection, request_count: usize) -> Result<Connection, NoAnswer> {
     for _ in 0..request_count {
-        receive_confirmation(options, &mut connection)?;
+        receive_confirmation(config, &mut connection)?;
     }
     Ok(connection)
 }

@@ -19,10 +19,11 @@ use super::narrator::{Narrator, truncate_line};
 use super::nodes::ScenarioNodes;
 use super::received_lines::{LineIndex, ReceivedLines};
 use crate::log_output::feed::FeedItem;
+use crate::net::Config;
 use crate::net::connection::Connection;
 use crate::net::status::{connect_with_status, find_leader_status, query_active_faults};
-use crate::terminal::options::{Audience, Options};
 use crate::terminal::output::Failure;
+use crate::terminal::runner::Runner;
 
 /// The interval between checks of a condition.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(15);
@@ -78,7 +79,7 @@ pub struct Harness {
     /// step down, or the scenario cannot wait that long.
     pub check_quorum_timeout: Option<Duration>,
     /// The addresses of the nodes, and the timeout of [`Harness::wait_for`].
-    pub options: Options,
+    pub config: Config,
     pub cluster_nodes: ScenarioNodes,
     /// The log lines that have been received so far.
     pub lines: ReceivedLines,
@@ -90,13 +91,12 @@ pub struct Harness {
 impl Harness {
     /// Creates a harness, which assumes that all nodes are running.
     pub fn new(cluster_nodes: ScenarioNodes, narrator: Narrator, heartbeat_interval: Duration) -> Harness {
-        let options =
-            Options { cluster: cluster_nodes.cluster.clone(), timeout: WAIT_TIMEOUT, audience: Audience::Terminal };
+        let config = Config::quiet(&cluster_nodes.cluster, WAIT_TIMEOUT);
         Harness {
             narrator,
             heartbeat_interval,
             check_quorum_timeout: None,
-            options,
+            config,
             cluster_nodes,
             lines: ReceivedLines::default(),
             stopped_nodes: BTreeMap::new(),
@@ -142,7 +142,7 @@ impl Harness {
     // ---- nodes and their status ----------------------------------------------------------------
 
     fn all_nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.options.cluster.members().map(|(node, _)| node)
+        self.config.cluster.members().map(|(node, _)| node)
     }
 
     pub fn running_nodes(&self) -> Vec<NodeId> {
@@ -154,7 +154,7 @@ impl Harness {
     }
 
     pub fn address(&self, node: NodeId) -> &str {
-        self.options.cluster.address(node).unwrap_or_default()
+        self.config.cluster.address(node).unwrap_or_default()
     }
 
     /// Returns the status of each node in `nodes`, or `None` if any of them does not reply.
@@ -236,7 +236,7 @@ impl Harness {
     /// Waits until `poll` returns a value, and receives log lines in the meantime. `description` describes the
     /// condition in the timeout error.
     pub fn wait_for<T>(&mut self, description: &str, poll: impl Fn(&Harness) -> Option<T>) -> ScenarioResult<T> {
-        let deadline = Instant::now() + self.options.timeout;
+        let deadline = Instant::now() + self.config.timeout;
         loop {
             // Check the deadline before polling, so that the last poll happens after the deadline. Otherwise, a pause
             // of this thread could cause a timeout although the condition has become true.
@@ -276,7 +276,7 @@ impl Harness {
     /// Waits until the nodes log nothing for [`SETTLE_TIME`] and also answer a status request within that time. A slow
     /// answer means that the machine is overloaded, so the nodes may be silent although they still have work to do.
     pub fn wait_until_idle(&mut self) -> ScenarioResult {
-        let deadline = Instant::now() + self.options.timeout;
+        let deadline = Instant::now() + self.config.timeout;
         loop {
             let since = self.next_line_index()?;
             self.receive_for(SETTLE_TIME)?;
@@ -334,12 +334,12 @@ impl Harness {
 
     /// Injects a list of faults into each of the given nodes. Fails if any node does not apply them.
     pub fn send_faults(&self, faults_by_node: &[(NodeId, Vec<Fault>)]) -> ScenarioResult {
-        let result = self.fault_connections.borrow_mut().inject(&self.options, faults_by_node);
+        let result = self.fault_connections.borrow_mut().inject(&self.config, faults_by_node);
         let Err(FaultError { node, cause }) = result else { return Ok(()) };
 
         let mut message = format!("{node}: {cause}");
         if cause.kind.is_stopped() {
-            let how_to_start = self.options.runner().start_hint(&[node]);
+            let how_to_start = Runner::infer(&self.config.cluster).start_hint(&[node]);
             message.push_str(&format!("; help: {how_to_start}"));
         }
         Err(ScenarioError::cannot_run(message))

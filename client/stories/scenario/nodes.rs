@@ -14,9 +14,11 @@ use raft_lab::types::NodeId;
 
 use crate::local_node::{Process, node_arguments};
 use crate::log_output::feed::{BacklogMode, FeedItem, watch_nodes};
-use crate::net::status::{PolledNode, SizeMismatch, check_one_cluster, loopback_cluster, poll_all, statuses_of};
+use crate::net::Config;
+use crate::net::status::{PolledNode, SizeMismatch, check_one_cluster, poll_all, statuses_of};
 use crate::os::temp_dir::TempDir;
-use crate::terminal::options::Options;
+use crate::terminal::advice::warn_of_size_mismatch;
+use crate::terminal::options::loopback_cluster;
 use crate::terminal::output::Failure;
 
 /// The maximum number of queued log lines. When the queue is full, the threads that read the nodes' output block.
@@ -69,10 +71,10 @@ impl ScenarioNodes {
     }
 
     /// Attaches to an existing cluster, and waits until the log output of each reachable node is being streamed.
-    pub fn attach(options: &Options) -> Result<ScenarioNodes, Failure> {
-        let polled = poll_all(options)?;
-        if let Some(mismatch) = SizeMismatch::find(options, statuses_of(&polled)) {
-            mismatch.warn(options);
+    pub fn attach(config: &Config) -> Result<ScenarioNodes, Failure> {
+        let polled = poll_all(config)?;
+        if let Some(mismatch) = SizeMismatch::find(&config.cluster, statuses_of(&polled)) {
+            warn_of_size_mismatch(mismatch);
         }
 
         // A story writes to the nodes directly, so each of them must be in the cluster.

@@ -47,7 +47,7 @@ pub fn send_read(harness: &mut Harness, node: NodeId, instruction: &Instruction,
 /// reply as a log line from [`CLIENT_ID`].
 fn send_in_background(harness: &Harness, node: NodeId, instruction: &Instruction, request: Request) -> ScenarioResult {
     let address = harness.address(node).to_string();
-    let reply_timeout = harness.options.timeout;
+    let reply_timeout = harness.config.timeout;
     let request_text = instruction.request_text();
     let line_sender = harness.cluster_nodes.sender();
 

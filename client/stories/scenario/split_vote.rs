@@ -29,8 +29,9 @@ use super::nodes::ScenarioNodes;
 use super::received_lines::LineIndex;
 use super::runnable_story::RunnableStory;
 use super::split_vote_plan::SplitVotePlan;
-use crate::terminal::options::Options;
+use crate::net::Config;
 use crate::terminal::output::Failure;
+use crate::terminal::runner::Runner;
 
 /// The nodes' default heartbeat interval.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
@@ -58,26 +59,26 @@ impl SplitVoteOutcome {
 /// Forces a split vote in a running cluster, waits until a leader is elected, and removes the injected faults. If
 /// `requested_candidates` is empty, all running followers become candidates.
 pub fn split_vote(
-    options: &Options,
+    config: &Config,
     requested_candidates: &[NodeId],
     narrator: Narrator,
 ) -> Result<SplitVoteOutcome, Failure> {
-    let mut plan = SplitVotePlan::assign_roles(options, requested_candidates)?;
+    let mut plan = SplitVotePlan::assign_roles(config, requested_candidates)?;
 
-    let nodes = ScenarioNodes::attach(options)?;
+    let nodes = ScenarioNodes::attach(config)?;
     let mut harness = Harness::new(nodes, narrator, HEARTBEAT_INTERVAL);
     // Keep the harness from waiting for the stopped nodes.
     harness.mark_stopped(&plan.stopped_nodes);
 
-    harness.check_faults_are_on().map_err(|error| explain_error(error, &plan, options))?;
+    harness.check_faults_are_on().map_err(|error| explain_error(error, &plan, config))?;
 
     if !plan.has_one_term {
         // A node that has been cut off may depose the leader, which changes the roles.
-        wait_for_common_leader(&mut harness).map_err(|error| explain_error(error, &plan, options))?;
-        plan = SplitVotePlan::assign_roles(options, requested_candidates)?;
+        wait_for_common_leader(&mut harness).map_err(|error| explain_error(error, &plan, config))?;
+        plan = SplitVotePlan::assign_roles(config, requested_candidates)?;
     }
 
-    match split_and_elect(&plan, &mut harness, options) {
+    match split_and_elect(&plan, &mut harness, config) {
         Ok(outcome) => {
             harness.narrator.print(&format!("{}\n", outcome.summary()))?;
             Ok(outcome)
@@ -85,7 +86,7 @@ pub fn split_vote(
         Err(error) => {
             // Keep the cluster working. Ignore a second error, so that it does not hide the first.
             let _ = harness.heal();
-            Err(explain_error(error, &plan, options))
+            Err(explain_error(error, &plan, config))
         }
     }
 }
@@ -99,14 +100,14 @@ fn wait_for_common_leader(harness: &mut Harness) -> ScenarioResult {
 }
 
 /// Splits the vote, and lets the cluster elect a leader.
-fn split_and_elect(plan: &SplitVotePlan, harness: &mut Harness, options: &Options) -> ScenarioResult<SplitVoteOutcome> {
+fn split_and_elect(plan: &SplitVotePlan, harness: &mut Harness, config: &Config) -> ScenarioResult<SplitVoteOutcome> {
     harness.narrator.explain(&introduction(plan))?;
 
     let first_line = harness.next_line_index()?;
-    let split_term = split(plan, harness, options)?;
+    let split_term = split(plan, harness, config)?;
     let next_line = print_election_lines(harness, first_line)?;
 
-    let size = options.cluster.size();
+    let size = config.cluster.size();
     harness.narrator.explain(&format!(
         "Each candidate has voted for itself, and a node has only one vote per term. So no candidate has the {} of \
          {size} votes that it needs. Each now waits for a new random timeout, and the first to time out starts term \
@@ -116,7 +117,7 @@ fn split_and_elect(plan: &SplitVotePlan, harness: &mut Harness, options: &Option
     ))?;
 
     // The user's `--timeout` can shorten the harness's fixed timeout, but not extend it.
-    let timeout = options.timeout.min(harness.options.timeout);
+    let timeout = config.timeout.min(harness.config.timeout);
     let leader = elect_leader(plan, harness, split_term, timeout)?;
     print_election_lines(harness, next_line)?;
 
@@ -141,8 +142,8 @@ fn introduction(plan: &SplitVotePlan) -> String {
 }
 
 /// Runs the story that splits the vote, without showing it. Returns the term of that vote.
-fn split(plan: &SplitVotePlan, harness: &mut Harness, options: &Options) -> ScenarioResult<Term> {
-    let story = runnable_story(plan, options.cluster.size());
+fn split(plan: &SplitVotePlan, harness: &mut Harness, config: &Config) -> ScenarioResult<Term> {
+    let story = runnable_story(plan, config.cluster.size());
 
     let narrator = mem::replace(&mut harness.narrator, Narrator::quiet());
     let result = Interpreter::run_story(&story, harness);
@@ -217,7 +218,7 @@ fn elect_leader(
 fn stop_holding_messages(harness: &Harness, nodes: &[NodeId]) -> ScenarioResult {
     let mut faults_by_node = Vec::new();
     for &node in nodes {
-        let peers = harness.options.cluster.others(node).map(|(peer, _)| peer).collect();
+        let peers = harness.config.cluster.others(node).map(|(peer, _)| peer).collect();
         let stop_holding = Fault::Held { action: HoldAction::Flow, peers };
         faults_by_node.push((node, vec![stop_holding]));
     }
@@ -244,7 +245,7 @@ fn leader_after(harness: &Harness, split_term: Term) -> Option<Leader> {
 }
 
 /// Converts the error of a failed attempt to a message for the user.
-fn explain_error(error: ScenarioError, plan: &SplitVotePlan, options: &Options) -> Failure {
+fn explain_error(error: ScenarioError, plan: &SplitVotePlan, config: &Config) -> Failure {
     if let Some(mismatch) = plan.size_mismatch
         && matches!(error, ScenarioError::CheckFailed(_))
     {
@@ -255,12 +256,12 @@ fn explain_error(error: ScenarioError, plan: &SplitVotePlan, options: &Options) 
     // The candidates cannot reach the old leader, so the followers alone must be a majority. If they are not, that is
     // the likely cause of a failed check, and advice helps the user more than the check's message.
     let running_followers = plan.candidates.len() + plan.voters.len();
-    let cannot_win_pre_vote = plan.pre_vote && running_followers < majority(options.cluster.size() as usize);
+    let cannot_win_pre_vote = plan.pre_vote && running_followers < majority(config.cluster.size() as usize);
 
     match error {
         ScenarioError::CannotRun(failure) => failure,
         ScenarioError::CheckFailed(_) if cannot_win_pre_vote => {
-            let help = options.runner().start_hint(&plan.stopped_nodes);
+            let help = Runner::infer(&config.cluster).start_hint(&plan.stopped_nodes);
             Failure::Failed(format!("split-vote: too few followers are running to win a pre-vote; help: {help}"))
         }
         ScenarioError::CheckFailed(reason) => Failure::Failed(reason),

@@ -22,10 +22,10 @@ use std::collections::BTreeSet;
 
 use raft_lab::types::{NodeId, Term, majority};
 
-use crate::net::advice::specific_help;
+use crate::net::Config;
 use crate::net::status::{PolledNode, SizeMismatch, common_pre_vote, find_leader_status, poll_all, statuses_of};
-use crate::terminal::options::Options;
 use crate::terminal::output::Failure;
+use crate::terminal::runner::Runner;
 
 const MIN_CANDIDATES: usize = 2;
 
@@ -48,8 +48,8 @@ pub struct SplitVotePlan {
 impl SplitVotePlan {
     /// Asks the nodes for their status, and gives each running node a role. If `requested_candidates` is empty, all
     /// running followers become candidates.
-    pub fn assign_roles(options: &Options, requested_candidates: &[NodeId]) -> Result<SplitVotePlan, Failure> {
-        let polled = poll_all(options)?;
+    pub fn assign_roles(config: &Config, requested_candidates: &[NodeId]) -> Result<SplitVotePlan, Failure> {
+        let polled = poll_all(config)?;
         let leader = find_leader_status(statuses_of(&polled)).map(|status| status.node);
         if let Some(leader) = leader
             && requested_candidates.contains(&leader)
@@ -61,7 +61,7 @@ impl SplitVotePlan {
         let mut voters = Vec::new();
         let mut stopped_nodes = Vec::new();
         let is_candidate = |node: &NodeId| requested_candidates.is_empty() || requested_candidates.contains(node);
-        let followers = options.cluster.members().map(|(node, _)| node).filter(|&node| Some(node) != leader);
+        let followers = config.cluster.members().map(|(node, _)| node).filter(|&node| Some(node) != leader);
         for node in followers {
             let is_running = statuses_of(&polled).any(|status| status.node == node);
             if !is_running {
@@ -76,10 +76,10 @@ impl SplitVotePlan {
         let needed_candidates = requested_candidates.len().max(MIN_CANDIDATES);
         if candidates.len() < needed_candidates {
             let stopped_candidates: Vec<NodeId> = stopped_nodes.into_iter().filter(is_candidate).collect();
-            return Err(explain_missing_candidates(options, &polled, &stopped_candidates));
+            return Err(explain_missing_candidates(config, &polled, &stopped_candidates));
         }
 
-        let size_mismatch = SizeMismatch::find(options, statuses_of(&polled));
+        let size_mismatch = SizeMismatch::find(&config.cluster, statuses_of(&polled));
         if let Some(mismatch) = size_mismatch
             && can_unlisted_nodes_elect_candidate(&polled)
         {
@@ -174,22 +174,22 @@ fn can_unlisted_nodes_elect_candidate(polled: &[PolledNode]) -> bool {
 }
 
 /// Returns the error for a cluster in which too few candidates are running.
-fn explain_missing_candidates(options: &Options, polled: &[PolledNode], stopped_candidates: &[NodeId]) -> Failure {
+fn explain_missing_candidates(config: &Config, polled: &[PolledNode], stopped_candidates: &[NodeId]) -> Failure {
     // Prefer an error that starting a node would not fix, such as a wrong address.
     for node in polled {
         let Err(error) = &node.status else { continue };
-        if let Some(help) = specific_help(error) {
+        if let Some(help) = error.kind.help() {
             return Failure::Failed(format!("split-vote: {error}; {help}"));
         }
     }
-    if let Some(mismatch) = SizeMismatch::find(options, statuses_of(polled)) {
+    if let Some(mismatch) = SizeMismatch::find(&config.cluster, statuses_of(polled)) {
         return Failure::Failed(format!("split-vote: {mismatch}"));
     }
 
     let help = if stopped_candidates.is_empty() {
         "use a cluster of at least three nodes".to_string()
     } else {
-        options.runner().start_hint(stopped_candidates)
+        Runner::infer(&config.cluster).start_hint(stopped_candidates)
     };
     Failure::Failed(format!("split-vote: needs at least two running followers; help: {help}"))
 }

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use raft_lab::settings::cluster::Cluster;
 
+use crate::net::Config;
+use crate::terminal::output::print_stderr;
 use crate::terminal::runner::{self, Runner};
 
 /// The default value of `--timeout`.
@@ -16,19 +18,15 @@ pub struct Options {
     pub cluster: Cluster,
     /// How long to keep retrying without progress before giving up.
     pub timeout: Duration,
-    pub audience: Audience,
-}
-
-/// The recipient of progress and error messages.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Audience {
-    /// A user at the command line. Progress messages are printed to standard error.
-    Terminal,
-    /// A client of the HTTP API. It receives no progress messages, and may have neither Docker nor a shell.
-    Http,
 }
 
 impl Options {
+    /// Returns the configuration for requests to the nodes. The reason for a long wait goes to standard error.
+    pub fn net_config(&self) -> Config {
+        let on_wait = |reason: &str| print_stderr(format_args!("client: {reason}\n"));
+        Config { cluster: self.cluster.clone(), timeout: self.timeout, on_wait: Some(on_wait) }
+    }
+
     /// Returns the tool that started the nodes, which determines the commands that error messages suggest.
     pub fn runner(&self) -> Runner {
         Runner::infer(&self.cluster)

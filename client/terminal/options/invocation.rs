@@ -17,7 +17,7 @@ use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use super::arguments::Arguments;
 use super::command::{Action, Command, Handler, accepted_flags};
 use super::command_line::CommandLine;
-use super::global::{Audience, DEFAULT_TIMEOUT, Options};
+use super::global::{DEFAULT_TIMEOUT, Options};
 use super::suggestions::unknown_flag_message;
 use super::typos::reject_wrong_dashes;
 use crate::terminal::output::Failure;
@@ -36,7 +36,7 @@ pub enum HelpPage<'a> {
     Command(&'a Command),
 }
 
-/// The function that performs discovery. `main` passes it in, because this module does not depend on the network code.
+/// The function that performs discovery. It is a parameter, so that the tests need no network.
 ///
 /// If the variable `CLUSTER_SIZE` is set, `sized_cluster` has the default addresses for that many nodes.
 /// `wait_for_startup` says whether to wait for nodes that are still starting.
@@ -103,7 +103,7 @@ fn build_invocation(
 
     let timeout = arguments.positive_seconds("--timeout")?.unwrap_or(DEFAULT_TIMEOUT);
     let cluster = choose_cluster(&arguments, action, timeout, read_env_var, discover)?;
-    let options = Options { cluster, timeout, audience: Audience::Terminal };
+    let options = Options { cluster, timeout };
     Ok(Invocation::Run { command, run, options, arguments })
 }
 

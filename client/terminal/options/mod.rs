@@ -12,20 +12,25 @@
 //! - `suggestions.rs` writes the error messages for an unknown command or flag.
 //! - `command.rs` has [`Command`], the definition of a command.
 //! - `global.rs` and `arguments.rs` have [`Options`] and [`Arguments`], which a command receives when it runs.
+//! - `discovery.rs` finds the nodes without `--cluster`, and `nodes.rs` reads the arguments that select some of them.
 //!
 //! To add an option, add it to the command's `flags` and help text, and read it from [`Arguments`].
 
 mod arguments;
 mod command;
 mod command_line;
+mod discovery;
 mod global;
 mod invocation;
+mod nodes;
 mod suggestions;
 mod typos;
 
 pub use arguments::{Arguments, is_python_file, parse_integer};
 pub use command::{Action, Command};
-pub use global::{Audience, DEFAULT_TIMEOUT, Options};
+pub use discovery::{discover_cluster, loopback_cluster};
+pub use global::{DEFAULT_TIMEOUT, Options};
 pub use invocation::{HelpPage, Invocation, parse_invocation};
+pub(crate) use nodes::local_read_help;
 pub use suggestions::format_suggestion;
 pub use typos::{looks_like_option, reject_option_like_words};

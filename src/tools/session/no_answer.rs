@@ -38,6 +38,8 @@ pub enum NoAnswerKind {
     OtherService,
     /// The node belongs to another cluster than a majority of the addresses.
     OtherCluster,
+    /// The node was not asked, because this program could not get a socket, a thread or memory.
+    OutOfResources,
     /// Any other error. See the message.
     Other,
 }
@@ -53,6 +55,7 @@ impl NoAnswerKind {
             NoAnswerKind::Unconfirmed => "is the leader, but has not confirmed the request; it may lack a majority",
             NoAnswerKind::OtherService => "another service answers",
             NoAnswerKind::OtherCluster => "belongs to another cluster",
+            NoAnswerKind::OutOfResources => "this program has run out of resources",
             NoAnswerKind::TooManyConnections
             | NoAnswerKind::FaultRejected
             | NoAnswerKind::ProcessExited
@@ -71,6 +74,12 @@ impl NoAnswerKind {
         match self {
             NoAnswerKind::TooManyConnections => Some(
                 "help: too many clients are connected. Close some, or raise the nodes' limit of open files (ulimit -n)",
+            ),
+            NoAnswerKind::OutOfResources => {
+                Some("help: try again, or raise the limits of this program (see `ulimit -a`)")
+            }
+            NoAnswerKind::OtherService => Some(
+                "help: check the addresses in --cluster or CLUSTER: they must be the nodes' own ports, not HTTP ports",
             ),
             _ => None,
         }

@@ -61,17 +61,17 @@ fn commands_report_a_list_that_does_not_fit_the_cluster() {
 }
 
 #[test]
-fn timeout_with_a_short_list_names_the_majority_before_the_list() {
+fn timeout_with_a_short_list_says_so() {
     let status = FOLLOWER_STATUS.replace("leader=node_1", "leader=none").replace("size=3", "size=5");
     let node = MockNode::with_status(&status, |_| reply_line("error no-leader"));
 
     let addresses = [&*unused_address(), &node.address, &unused_address()];
     for output in run_until_timeout(&addresses, &[&["append", "ü"]]) {
-        let help = "\nhelp: a majority of the nodes must be running and connected. CLUSTER lists 3 of 5 nodes";
+        let finding = "\n  CLUSTER lists 3 of 5 nodes";
         assert_eq!(output.status.code(), Some(1), "{output:?}");
-        assert!(utf8(&output.stderr).contains(help), "{output:?}");
+        assert!(utf8(&output.stderr).contains(finding), "{output:?}");
         assert!(!utf8(&output.stderr).contains("heal"), "it would not reach node_4 and node_5: {output:?}");
-        assert!(utf8(&output.stderr).contains("If node_1 and node_3 are stopped"), "{output:?}");
+        assert!(utf8(&output.stderr).contains("help: if node_1 and node_3 are stopped"), "{output:?}");
     }
 }
 

@@ -1,8 +1,13 @@
 //! Tests that the client's hints are safe to follow, and fit the addresses that the user has given.
 
+use std::thread;
+
+use crate::common::TestCluster;
 use crate::common::client_harness::{
-    FOLLOWER_STATUS, LEADER_STATUS, MockNode, reply_line, run_client, run_until_timeout, unused_address, utf8,
+    FOLLOWER_STATUS, GIVE_UP_TIMEOUT, LEADER_STATUS, MockNode, assert_gave_up, reply_line, run_client,
+    run_until_timeout, unused_address, utf8,
 };
+use crate::common::web::WebServer;
 
 #[test]
 fn suggested_command_addresses_the_same_cluster() {
@@ -54,4 +59,31 @@ fn status_advises_no_deletion_for_the_disk_of_another_cluster() {
     let output = run_client(&[&node.address], &["status"]);
     let warning = "node_2 has the disk of another cluster and is not trusted; help: delete no data, and follow";
     assert!(utf8(&output.stdout).contains(warning), "{output:?}");
+}
+
+/// The nodes stay connected, so only their faults explain the timeout.
+#[test]
+fn timeout_has_the_reason_that_status_gives() {
+    let cluster = TestCluster::start_with_fixed_leader(3, &[("FAULTS", "on")]);
+    cluster.append("eins");
+    assert_eq!(cluster.inject_fault(1, "hold 2 3").unwrap(), "ok fault");
+    let reason = "Cannot commit: node_1 is the leader of term 1, but it is cut off from node_2, node_3";
+
+    let status = run_client(&[&cluster.peer_list()], &["status"]);
+    assert!(utf8(&status.stdout).ends_with(&format!("\n{reason}.\n")), "{status:?}");
+
+    let web = WebServer::start(&cluster, &["--timeout", GIVE_UP_TIMEOUT]);
+    let (output, response) = thread::scope(|scope| {
+        let response = scope.spawn(|| web.post(1, "/keys/a", r#"{"type": "PUT", "value": "ü"}"#));
+        let output = run_client(&[&cluster.peer_list()], &["--timeout", GIVE_UP_TIMEOUT, "append", "grüße"]);
+        (output, response.join().unwrap())
+    });
+
+    let explanation = format!(" s\n  {reason}.\nhelp: to remove all faults, run `");
+    assert_gave_up(&output, &[&explanation, "\nnote: it may still be committed"]);
+    let expected = format!(
+        "not confirmed: put \"a\" \"ü\" (it may still be committed): the leader did not answer within \
+         {GIVE_UP_TIMEOUT} s. {reason}; help: see GET /admin/cluster"
+    );
+    assert_eq!(response.expect_status(503).error(), expected);
 }

@@ -149,10 +149,14 @@ fn client_reports_unknown_outcome_if_session_expires_after_send() {
         if append_count == 1 { Reply::Close } else { reply_line("error session-expired it is forgotten") }
     });
     let output = run_client(&[&node.address], &["append", "x"]);
-    assert_failure(&output, 1, &["\"x\" was not confirmed: ", "\nnote: it may still be committed", "client log"]);
+    assert_failure(
+        &output,
+        1,
+        &["\"x\" was not confirmed: ", "\nnote: it may still be committed", "\nhelp: run `client log`"],
+    );
 }
 
-/// `client/net/timeout_tests.rs` has the cases in which a node receives the append.
+/// `client/net/explain/timeout_tests.rs` has the cases in which a node receives the append.
 #[test]
 fn timeout_error_states_that_unsent_appends_are_not_written() {
     let output = run_client(

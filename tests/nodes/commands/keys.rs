@@ -80,7 +80,7 @@ fn failed_put_reports_whether_it_may_still_commit() {
     assert_failure(
         &output,
         1,
-        &["put \"a b\" \"x\" was not confirmed", "it may still be committed", "client get 'a b'"],
+        &["put \"a b\" \"x\" was not confirmed", "it may still be committed", "\nhelp: run `client get 'a b'`"],
     );
 
     // The client sends no write to a node without a leader, so none can be unanswered at the timeout.
@@ -232,7 +232,7 @@ fn stale_read_uses_single_node_and_reports_its_name() {
     let output = run_client(&[addresses[0], &other_unused], &["--timeout", GIVE_UP_TIMEOUT, "keys", "--stale"]);
     assert_gave_up(
         &output,
-        &[&format!("no node answered within {GIVE_UP_TIMEOUT} s"), "connection refused", "help: one node is enough"],
+        &[&format!("no node answered within {GIVE_UP_TIMEOUT} s"), "connection refused", "help: no node is reachable"],
     );
 }
 

@@ -160,7 +160,7 @@ fn local_read_needs_leader_if_committed_file_is_invalid() {
             &output,
             &[
                 &format!(": not ready: {commit_unknown_reason}\n"),
-                "If node_2 and node_3 are stopped, start node_2 and node_3",
+                "help: if node_2 and node_3 are stopped, start node_2 and node_3",
             ],
         );
         assert_eq!(client_harness::utf8(&output.stdout), "");

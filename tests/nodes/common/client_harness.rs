@@ -30,7 +30,7 @@ pub const FOLLOWER_STATUS: &str = "status node=node_2 role=follower term=3 leade
 /// exceeds the 2 s that Windows takes to refuse a connection.
 ///
 /// If the error depends on whether a retry is unanswered at the end, no timeout is safe. Test that in virtual time, as
-/// `client/net/timeout_tests.rs` does.
+/// `client/net/explain/timeout_tests.rs` does.
 pub const GIVE_UP_TIMEOUT: &str = "3.5";
 
 /// A mock node's reaction to a request.

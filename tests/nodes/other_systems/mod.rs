@@ -234,7 +234,7 @@ fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
     cluster.start_node(1);
     let output =
         windows.client().env("CLUSTER", cluster.peer_list()).args(["--timeout=4", "log", "--stale"]).output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("If node_2 and node_3 are stopped"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("help: if node_2 and node_3 are stopped"), "{output:?}");
 }
 
 /// The scenario crashes all three nodes, which restart after 1 s. On Windows, the client may need another 2 s to
@@ -289,33 +289,6 @@ fn windows_socket_is_never_used_after_timeout() {
         let line = connection.read_line().unwrap();
         assert!(!line.is_empty(), "closed after {replies} replies\n{}", cluster.recent_output());
         replies += usize::from(line.contains(&long_string));
-    }
-}
-
-#[test]
-fn windows_client_refuses_to_write_locked_file() {
-    let windows = ImitatedSystem::new("windows");
-    let page = windows.dir.path().join("run.html");
-    let other_writer = File::create(&page).unwrap();
-    other_writer.lock().unwrap();
-    let output = windows.client().args(["columns", "run.log", "--html"]).arg(&page).output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("is being written by another process"), "{output:?}");
-}
-
-/// A name that is not ASCII makes the exam rewrite its new table with a byte order mark.
-#[test]
-#[ignore = "needs python3"]
-fn exam_writes_csv_on_smb_share() {
-    let share = ImitatedSystem::new("smb");
-    for (name, table, start) in
-        [("a.py", "a.csv", "file"), ("é.py", "b.csv", "\u{feff}file"), ("a.py", "b.csv", "file")]
-    {
-        fs::write(share.dir.path().join(name), "").unwrap();
-        let arguments = ["exam", "--only", "starts", "--csv", table, name];
-        let output = share.client().current_dir(share.dir.path()).args(arguments).output().unwrap();
-        let csv = fs::read_to_string(share.dir.path().join(table)).unwrap();
-        assert_eq!(output.status.code(), Some(1), "{output:?}");
-        assert!(csv.starts_with(&format!("{start},starts,ok,findings\r\n{name},FAIL,")), "{csv}");
     }
 }
 

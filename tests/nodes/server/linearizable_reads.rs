@@ -53,7 +53,7 @@ fn plain_read_without_majority_times_out_and_names_local_read() {
         assert!(started_at.elapsed() >= Duration::from_millis(300), "{path} did not wait for a majority");
 
         let error = response.error();
-        assert!(error.contains(" within 0.3 s; ") && error.ends_with(LOCAL_READ_HINT), "{error}");
+        assert!(error.contains(" within 0.3 s. ") && error.ends_with(LOCAL_READ_HINT), "{error}");
         assert_eq!(response.header("Retry-After").as_deref(), Some("1"));
     }
 

@@ -208,7 +208,7 @@ fn deleting_committed_file_abandons_missing_entry() {
         &[&cluster.peer_list()],
         &["--timeout", client_harness::GIVE_UP_TIMEOUT, "append", "x"],
     );
-    client_harness::assert_gave_up(&output, &["help: node_1 is missing a committed entry", "start node_3"]);
+    client_harness::assert_gave_up(&output, &["because node_1 is missing a committed entry", "start node_3"]);
     cluster.kill(1);
     fs::remove_file(cluster.data_dir(1).join("committed")).unwrap();
     cluster.start_node(1);

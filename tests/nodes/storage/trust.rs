@@ -171,7 +171,7 @@ fn failed_append_lists_paused_nodes() {
     cluster.wait_until_all_nodes_trusted();
 
     [2, 3].into_iter().for_each(|node| cluster.pause(node));
-    client_harness::assert_gave_up(&try_append(&cluster), &["If node_2 and node_3 are paused, "]);
+    client_harness::assert_gave_up(&try_append(&cluster), &["help: if node_2 and node_3 are paused, "]);
 }
 
 #[test]
@@ -186,6 +186,6 @@ fn failed_append_lists_untrusted_and_stopped_nodes() {
     cluster.wait_for_log_lines(1, "node_2 connected with unknown disk", 1);
     client_harness::assert_gave_up(
         &try_append(&cluster),
-        &["help: node_2 is not trusted; ", "If node_3 is stopped, start node_3"],
+        &["because node_2 is not trusted.\nhelp: for details, run ", "If node_3 is stopped, start node_3"],
     );
 }

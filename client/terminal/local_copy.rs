@@ -1,6 +1,4 @@
-//! Describes where the result of a *local read* comes from, and how far behind it is. Such a read is served from one
-//! node's own copy of the data, which may be stale. `pagination.rs` prints the description to standard error. For
-//! example:
+//! Describes where the result of a local read comes from, and how far behind it is. For example:
 //!
 //! ```text
 //! -- node_2's local copy (follower of node_1, term 3): applied through 17, heard from its leader just now

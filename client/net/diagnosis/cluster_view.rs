@@ -1,5 +1,4 @@
 //! Infers from the nodes' answers to a status request which nodes can reach, elect and follow each other.
-//! `diagnosis/mod.rs` uses this to explain why a cluster cannot commit.
 //!
 //! A node that has not answered is *absent*. A node or a link is assumed to work unless an answer shows otherwise.
 //!

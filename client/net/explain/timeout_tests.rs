@@ -11,9 +11,10 @@ use raft_lab::session::route::{Route, Step};
 use raft_lab::settings::cluster::Cluster;
 use raft_lab::wire::client::{Answer, Request};
 
-use super::connection::Connection;
-use super::{explain, write_errors};
-use crate::terminal::options::{Audience, Options};
+use super::timeout;
+use crate::net::Config;
+use crate::net::connection::Connection;
+use crate::net::write_error::WriteError;
 use crate::terminal::output::Failure;
 
 const LEADER_STATUS: &str = "status node=node_1 role=leader term=3 leader=node_1 last=7@3 commit=7 applied=7 \
@@ -30,13 +31,13 @@ fn error_of_append(first_reply: Option<&str>, later_reply: Option<&str>) -> Stri
     // The route holds a connection, but nothing is sent on it.
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let cluster = Cluster::parse(&listener.local_addr().unwrap().to_string()).unwrap();
-    let options = Options { cluster, timeout: Duration::from_millis(500), audience: Audience::Terminal };
+    let config = Config::quiet(&cluster, Duration::from_millis(500));
 
     let mut changes = Changes::default();
     changes.push(Change::Append("ü".into()));
 
     let mut now = Duration::ZERO;
-    let mut route = Route::new(&options.cluster, Target::Leader, options.timeout, now);
+    let mut route = Route::new(&config.cluster, Target::Leader, config.timeout, now);
     let mut next_reply = first_reply;
     loop {
         match route.next(now, &mut changes) {
@@ -58,11 +59,8 @@ fn error_of_append(first_reply: Option<&str>, later_reply: Option<&str>) -> Stri
         }
     }
 
-    let reason = explain::timeout_error(&route, &options).message;
-    let Failure::Failed(error) = write_errors::unconfirmed(&changes, &reason, options.audience) else {
-        panic!("another kind of failure")
-    };
-    error
+    let cause = timeout::error(&route, &config, &[]);
+    Failure::from(WriteError::failed(&changes, cause)).message().to_string()
 }
 
 fn probed_leader(address: &str) -> ProbeReply<Connection> {

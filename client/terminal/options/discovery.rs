@@ -12,7 +12,7 @@ use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::settings::cluster::{Cluster, DEFAULT_SIZE};
 use raft_lab::types::MAX_CLUSTER_SIZE;
 
-use super::poll::{PolledNode, StopEarly, check_all_were_asked, poll_once, statuses_of};
+use crate::net::status::{PolledNode, StopEarly, check_all_were_asked, poll_once, statuses_of};
 use crate::terminal::container;
 use crate::terminal::output::Failure;
 use crate::terminal::runner::FIRST_LOCAL_PORT;

@@ -1,11 +1,13 @@
-//! Works out why the cluster cannot commit. `client status` prints the result as its last line, for example:
+//! Works out why the cluster cannot commit. The result is the last line of `client status`, and the reason in the error
+//! of a request that has timed out. For example:
 //!
 //! ```text
 //! Cannot commit: node_1 is the leader of term 4, but it is cut off from node_2, node_3.
 //! ```
 //!
 //! The input is the nodes' answers to a status request. [`ClusterView`] infers from them which nodes can reach, elect
-//! and follow each other. This file reports the first of these cases that applies:
+//! and follow each other. If they are one cluster (`mismatch.rs`), this file reports the first of these cases that
+//! applies:
 //!
 //! 1. Too few nodes are running.
 //! 2. A majority may be following a leader. There is no problem, unless that leader is busy.
@@ -15,28 +17,57 @@
 //! 5. There is no leader, so an election is needed.
 
 mod cluster_view;
+mod mismatch;
+mod outage;
 
+use raft_lab::session::no_answer::NoAnswerKind;
 use raft_lab::types::{NodeId, Role};
 use raft_lab::wire::client::NodeStatus;
 use raft_lab::wire::fault::Fault;
 
-use self::cluster_view::ClusterView;
-pub use self::cluster_view::{AbsentNodes, NodeReport};
-use crate::net::advice::describe_data_loss;
-use crate::net::faults::join_nodes;
+use super::node_list::{join_nodes, nodes_with_verb};
+use super::status::{PolledNode, node_failures, untrusted_nodes};
+use cluster_view::{AbsentNodes, ClusterView, NodeReport};
+pub use mismatch::{CONNECTION_MANUAL, describe_cluster_mismatch};
+pub use outage::find_outage;
+
+/// Returns a message if the answers show that the nodes are not one cluster, or cannot commit. The caller must have
+/// queried their faults. `hint` tells the user how to make more nodes reachable. It is shown only in case 3 above.
+pub fn diagnose(nodes: &[PolledNode], hint: Option<&str>) -> Option<String> {
+    if let Some(setup_mistake) = describe_cluster_mismatch(nodes) {
+        return Some(setup_mistake);
+    }
+
+    let mut answers = Vec::new();
+    for node in nodes {
+        if let Ok(status) = &node.status {
+            answers.push(NodeReport { status, active_faults: node.faults.as_deref().unwrap_or_default() });
+        }
+    }
+
+    let cluster_size = answers.first()?.status.size;
+    find_commit_problem(&answers, classify_absent_nodes(nodes, cluster_size), hint)
+}
+
+fn classify_absent_nodes(nodes: &[PolledNode], cluster_size: u64) -> AbsentNodes {
+    let lacks_addresses = nodes.len() < cluster_size as usize;
+    // If another kind of server has answered at a node's address, the node itself was not asked.
+    let was_any_not_asked =
+        node_failures(nodes).any(|(_, kind)| matches!(kind, NoAnswerKind::OtherService | NoAnswerKind::OutOfResources));
+    if lacks_addresses || was_any_not_asked {
+        return AbsentNodes::NotQueried;
+    }
+
+    let are_all_stopped = node_failures(nodes).all(|(_, kind)| kind.is_stopped());
+    if are_all_stopped { AbsentNodes::Stopped } else { AbsentNodes::MaybeRunning }
+}
 
 /// Returns a message with the most important reason why the cluster cannot commit. The message starts with "Cannot
 /// commit yet" only if the problem can go away by itself.
 ///
-/// `answers` has the status and the active faults of each node that has answered, and `absent` says what is known about
-/// the other nodes. `hint` tells the user how to make more nodes reachable. It is shown only in case 3 above.
-///
-/// Nodes and links are assumed to work unless `answers` shows otherwise. A result of `None` therefore does not prove
-/// that the cluster is healthy.
-pub fn find_commit_problem(answers: &[NodeReport], absent: AbsentNodes, hint: Option<&str>) -> Option<String> {
-    if answers.is_empty() {
-        return None;
-    }
+/// Nodes and links are assumed to work unless `answers`, which must not be empty, shows otherwise. A result of `None`
+/// therefore does not prove that the cluster is healthy.
+fn find_commit_problem(answers: &[NodeReport], absent: AbsentNodes, hint: Option<&str>) -> Option<String> {
     let cluster = ClusterView::new(answers, absent);
 
     if may_lack_running_majority(&cluster) {
@@ -110,8 +141,34 @@ fn is_blocked_despite_links(cluster: &ClusterView) -> bool {
 fn describe_missing_support(cluster: &ClusterView, hint: Option<&str>) -> String {
     let data_loss = describe_data_loss(&cluster.statuses);
     let problem = data_loss.as_deref().unwrap_or("the nodes with the newest log are cut off");
-    let hint = hint.unwrap_or("Check the connections, and see the lines above");
-    format!("Cannot commit: no node can get a majority, because {problem}. {hint}.")
+    let sentence = format!("Cannot commit: no node can get a majority, because {problem}.");
+
+    match hint {
+        Some(hint) => format!("{sentence} {hint}."),
+        None => sentence,
+    }
+}
+
+/// Describes the nodes that have lost data or have a conflicting log. These nodes cannot fully take part in elections
+/// and commits. Returns `None` if there are none.
+fn describe_data_loss(statuses: &[&NodeStatus]) -> Option<String> {
+    let problems = [
+        (untrusted_nodes(statuses), "not trusted"),
+        (nodes_where(statuses, NodeStatus::has_conflicting_log), "in conflict with the leader's log"),
+        (nodes_where(statuses, NodeStatus::has_missing_entry), "missing a committed entry"),
+    ];
+
+    let mut clauses = Vec::new();
+    for (nodes, problem) in problems {
+        if let Some(nodes_are) = nodes_with_verb(&nodes) {
+            clauses.push(format!("{nodes_are} {problem}"));
+        }
+    }
+    if clauses.is_empty() { None } else { Some(clauses.join(", and ")) }
+}
+
+fn nodes_where(statuses: &[&NodeStatus], has_problem: fn(&NodeStatus) -> bool) -> Vec<NodeId> {
+    statuses.iter().filter(|status| has_problem(status)).map(|status| status.node).collect()
 }
 
 fn describe_cut_off_leader(cluster: &ClusterView, leader: NodeId) -> String {
@@ -215,7 +272,7 @@ mod tests {
 
     #[test]
     fn no_diagnosis_if_cluster_may_commit() {
-        assert_eq!(find_commit_problem(&[], Stopped, None), None);
+        assert_eq!(diagnose(&[], None), None);
         let cases = [
             (1, Stopped, "1 leader 4 1 -"),
             (3, Stopped, "1 leader 4 1 23 | 2 follower 4 1 13 | 3 follower 4 1 12"),
