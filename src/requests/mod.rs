@@ -17,7 +17,7 @@ pub(crate) mod local_reads;
 pub mod queries;
 pub mod slow_disk;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -34,6 +34,17 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 /// without a majority, which stays leader unless check-quorum is on.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How long a request may wait for a leader that has lost its majority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitLimit {
+    /// [`ANSWER_TIMEOUT`]. The client has its own timeout, and can retry in its session.
+    AnswerTimeout,
+    /// Only until no majority has answered for the minimum election timeout. This is for a client that has neither a
+    /// timeout nor a session. The age of its request does not matter: on a slow disk or link, a write can take longer
+    /// than that, and a retry would append the string twice.
+    WhileMajorityAnswers,
+}
+
 const NOT_YET_COMMITTED: &str = "not yet committed by this node; the write may still be committed";
 
 /// The requests waiting for a result from the algorithm. `C` identifies the client, which in a real node is a
@@ -42,6 +53,8 @@ const NOT_YET_COMMITTED: &str = "not yet committed by this node; the write may s
 pub struct Requests<C> {
     cluster: Cluster,
     pending: BTreeMap<Token, Pending<C>>,
+    /// Those of `pending` that have [`WaitLimit::WhileMajorityAnswers`].
+    needing_majority: BTreeSet<Token>,
     last_token: Token,
 }
 
@@ -77,30 +90,11 @@ pub struct Response<C> {
     pub line: Option<ClientLine>,
 }
 
-impl<C> Response<C> {
-    /// Builds the response to a write that the leader does not append, because no majority has answered for `silence`.
-    pub fn refused_without_majority(request: Request, client: C, silence: Duration) -> Response<C> {
-        let answer = Answer::error(ErrorCode::NoLeader, "the leader has no majority; the write was rejected");
-        let line = ClientLine::without_majority(&request, "refused", silence);
-        Response { client, request, answer, line: Some(line) }
-    }
-}
-
 /// A line of log output with the event type CLIENT, which reports the outcome of a request.
 pub struct ClientLine {
     /// The deduplication key. Lines with the same key are counted instead of repeated.
     pub dedup_key: String,
     pub text: String,
-}
-
-impl ClientLine {
-    /// Builds a line such as `append "SET 5" refused: no majority has answered for 6.001 s`.
-    fn without_majority(request: &Request, outcome: &str, silence: Duration) -> ClientLine {
-        // The key leaves out the time, so that retries count as repeats.
-        let dedup_key = format!("{} {outcome}", describe(request));
-        let text = format!("{dedup_key}: {}", Reason::QuorumLost { quiet: silence });
-        ClientLine { dedup_key, text }
-    }
 }
 
 impl<C> Pending<C> {
@@ -135,6 +129,15 @@ impl<C> Pending<C> {
         Response { client: self.client, request: self.request, answer, line: Some(line) }
     }
 
+    /// Builds a response with a line such as `append "SET 5" refused: no majority has answered for 6.001 s`.
+    fn respond_without_majority(self, answer: Answer, outcome: &str, silence: Duration) -> Response<C> {
+        // The key leaves out the time, so that retries count as repeats.
+        let dedup_key = self.log_text(outcome);
+        let text = format!("{dedup_key}: {}", Reason::QuorumLost { quiet: silence });
+
+        Response { client: self.client, request: self.request, answer, line: Some(ClientLine { dedup_key, text }) }
+    }
+
     fn log_text(&self, outcome: impl Display) -> String {
         format!("{} {outcome}", describe(&self.request))
     }
@@ -142,11 +145,11 @@ impl<C> Pending<C> {
 
 impl<C> Requests<C> {
     pub fn new(cluster: Cluster) -> Requests<C> {
-        Requests { cluster, pending: BTreeMap::new(), last_token: 0 }
+        Requests { cluster, pending: BTreeMap::new(), needing_majority: BTreeSet::new(), last_token: 0 }
     }
 
     /// Routes a request, and records it as pending if the algorithm must process it.
-    pub fn submit(&mut self, request: Request, client: C, now: Duration) -> Routing<C> {
+    pub fn submit(&mut self, request: Request, client: C, wait_limit: WaitLimit, now: Duration) -> Routing<C> {
         let token = self.last_token + 1;
         let input = match &request {
             Request::Append { session, text } => {
@@ -164,11 +167,20 @@ impl<C> Requests<C> {
 
         self.last_token = token;
         self.pending.insert(token, Pending { client, request, submitted_at: now });
+        if wait_limit == WaitLimit::WhileMajorityAnswers {
+            self.needing_majority.insert(token);
+        }
         Routing::Raft(input)
     }
 
-    pub fn is_pending(&self, token: Token) -> bool {
-        self.pending.contains_key(&token)
+    fn remove(&mut self, token: Token) -> Option<Pending<C>> {
+        self.needing_majority.remove(&token);
+        self.pending.remove(&token)
+    }
+
+    /// Returns the oldest pending request that has [`WaitLimit::WhileMajorityAnswers`].
+    pub fn oldest_needing_majority(&self) -> Option<Token> {
+        self.needing_majority.first().copied()
     }
 
     /// Returns when the oldest pending request was submitted.
@@ -180,23 +192,25 @@ impl<C> Requests<C> {
     /// Stops waiting for the commit of a write, because no majority has answered for `silence`. Its entry stays in the
     /// log. Returns the response, or `None` if the write is not pending.
     pub fn abandon_without_majority(&mut self, token: Token, silence: Duration) -> Option<Response<C>> {
-        let Pending { client, request, .. } = self.pending.remove(&token)?;
-
         let answer = Answer::error(ErrorCode::Unconfirmed, NOT_YET_COMMITTED);
-        let line = ClientLine::without_majority(&request, "answered unknown", silence);
-        Some(Response { client, request, answer, line: Some(line) })
+        Some(self.remove(token)?.respond_without_majority(answer, "answered unknown", silence))
+    }
+
+    /// Like [`Requests::abandon_without_majority`], for a write that the algorithm has not received.
+    pub fn refuse_without_majority(&mut self, token: Token, silence: Duration) -> Option<Response<C>> {
+        let answer = Answer::error(ErrorCode::NoLeader, "the leader has no majority; the write was rejected");
+        Some(self.remove(token)?.respond_without_majority(answer, "refused", silence))
     }
 
     /// Removes the oldest request if it has been pending for [`ANSWER_TIMEOUT`], and returns its error response.
     pub fn pop_timed_out(&mut self, now: Duration) -> Option<Response<C>> {
         // Tokens increase, so the first entry is the oldest request.
-        let oldest = self.pending.first_entry()?;
-        let deadline = oldest.get().submitted_at + ANSWER_TIMEOUT;
-        if now < deadline {
+        let (&token, oldest) = self.pending.first_key_value()?;
+        if now < oldest.submitted_at + ANSWER_TIMEOUT {
             return None;
         }
 
-        let pending = oldest.remove();
+        let pending = self.remove(token)?;
         let text = if pending.request.is_linearizable_read() {
             "no majority confirmed that this node is still the leader; the read failed"
         } else {
@@ -209,7 +223,7 @@ impl<C> Requests<C> {
     /// client waits for it here, for example because the request went to another node, or has timed out.
     pub fn on_applied(&mut self, token: Option<Token>, outcome: Applied) -> Option<Response<C>> {
         let token = token?;
-        let pending = self.pending.remove(&token)?;
+        let pending = self.remove(token)?;
 
         let answer = match outcome {
             // `Appended` is the answer to every successful write. If its session has already applied the write, the id
@@ -232,13 +246,13 @@ impl<C> Requests<C> {
     /// answers it with [`queries::page`]. All entries that were committed before the read arrived must already be
     /// applied.
     pub fn take_confirmed_read(&mut self, token: Token) -> Option<ClientRequest<C>> {
-        let pending = self.pending.remove(&token)?;
+        let pending = self.remove(token)?;
         Some(ClientRequest { request: pending.request, client: pending.client })
     }
 
     /// Returns the response for a request that the algorithm refused, or `None` if the request has already timed out.
     pub fn on_refused(&mut self, token: Token, refusal: Refusal) -> Option<Response<C>> {
-        let pending = self.pending.remove(&token)?;
+        let pending = self.remove(token)?;
 
         let response = match refusal {
             Refusal::Redirect { leader } => {
@@ -319,7 +333,8 @@ mod tests {
     /// Returns the line of log output for an append that became the entry `id`, and whose outcome is unknown.
     fn unknown_line(text: &str, id: EntryId) -> ClientLine {
         let mut requests = Requests::new(Cluster::of_size(3).unwrap());
-        requests.submit(Request::Append { session: None, text: text.into() }, (), Duration::ZERO);
+        let request = Request::Append { session: None, text: text.into() };
+        requests.submit(request, (), WaitLimit::AnswerTimeout, Duration::ZERO);
 
         let response = requests.on_refused(requests.last_token, Refusal::OutcomeUnknown { id }).unwrap();
         response.line.unwrap()

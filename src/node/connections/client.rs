@@ -25,6 +25,7 @@ use crate::node::limits::{
 use crate::node::replies::reply::Reply;
 use crate::node::replies::{IDLE_BUFFER_BYTES, ReplyWriter};
 use crate::node::sockets::{is_transient, write_with_retry};
+use crate::requests::WaitLimit;
 use crate::wire::client::{Answer, ErrorCode, Request, UNFINISHED_LINE};
 use crate::wire::fault::Fault;
 use crate::wire::lines::{Line, LineError, LineReader, UNFINISHED_LINE_CAUSES};
@@ -99,7 +100,7 @@ impl<'a> Client<'a> {
         }
 
         if self.heals_on_close && !self.has_healed {
-            let _ = self.conn.call(Request::Fault(Fault::Heal), &self.reply_channel);
+            let _ = self.conn.call(Request::Fault(Fault::Heal), WaitLimit::AnswerTimeout, &self.reply_channel);
         }
 
         let _ = self.pipelined_replies.wait_until_flushed();
@@ -140,7 +141,7 @@ impl<'a> Client<'a> {
                 // Do not wait for the reply. The raft loop writes it.
                 let request_number = self.pipelined_replies.next_request_number()?;
                 let reply_to = ReplyTo::Writer { writer: self.pipelined_replies.clone(), request_number };
-                self.conn.node.inbox.push(Incoming::Request { request, reply_to });
+                self.conn.node.inbox.push(Incoming::request(request, reply_to));
             }
             Request::Watch { past: with_history, marks: with_marks } => {
                 self.watch(with_history, with_marks)?;
@@ -179,7 +180,7 @@ impl<'a> Client<'a> {
         }
 
         self.unanswered.store(1, Ordering::Release);
-        let mut reply = self.conn.call(request, &self.reply_channel)?;
+        let mut reply = self.conn.call(request, WaitLimit::AnswerTimeout, &self.reply_channel)?;
         self.unanswered.store(0, Ordering::Release);
 
         let result = self.write_reply(&mut reply);

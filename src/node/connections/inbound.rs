@@ -12,8 +12,8 @@ use crate::node::inbox::{Incoming, ReplyTo};
 use crate::node::limits::{LINE_BUDGET_BYTES, PAGE_PERMITS};
 use crate::node::replies::reply::Reply;
 use crate::node::shared::Shared;
-use crate::requests::queries;
 use crate::requests::slow_disk::MAX_SYNC_WAIT;
+use crate::requests::{WaitLimit, queries};
 use crate::text::random::Random;
 use crate::text::unpoisoned;
 use crate::wire::client::{Answer, ErrorCode, Request};
@@ -80,7 +80,7 @@ impl Connection {
     /// Returns the reply to a request. Most requests go to the raft loop.
     ///
     /// A slow disk can block the loop in a sync (`fsync`). The requests named below get a reply even then.
-    pub fn call(&self, request: Request, reply_channel: &ReplyChannel) -> io::Result<Reply> {
+    pub fn call(&self, request: Request, wait_limit: WaitLimit, reply_channel: &ReplyChannel) -> io::Result<Reply> {
         let result = match request {
             Request::Help => Ok(Answer::Help.into()),
             Request::Timers => Ok(Answer::Timers { election_timeout: self.node.election_timeout }.into()),
@@ -95,20 +95,10 @@ impl Connection {
             Request::Status | Request::Session | Request::Faults => self.call_or_answer_during_sync(&request),
             _ => {
                 let reply_to = ReplyTo::Thread(reply_channel.sender.clone());
-                self.node.inbox.push(Incoming::Request { request, reply_to });
+                self.node.inbox.push(Incoming::Request { request, reply_to, wait_limit });
                 reply_channel.receiver.recv().map_err(io::Error::other)
             }
         };
-
-        self.node.pause_gate.wait_if_paused();
-        result
-    }
-
-    /// Like [`Connection::call`], for an append that has arrived over XML-RPC.
-    pub fn call_xml_rpc_append(&self, request: Request) -> io::Result<Reply> {
-        let (sender, receiver) = channel();
-        self.node.inbox.push(Incoming::XmlRpcAppend { request, reply_to: ReplyTo::Thread(sender) });
-        let result = receiver.recv().map_err(io::Error::other);
 
         self.node.pause_gate.wait_if_paused();
         result
@@ -123,7 +113,7 @@ impl Connection {
 
         // Use a new channel, so that a late reply is not mistaken for the reply to the next request.
         let (sender, receiver) = channel();
-        self.node.inbox.push(Incoming::Request { request: request.clone(), reply_to: ReplyTo::Thread(sender) });
+        self.node.inbox.push(Incoming::request(request.clone(), ReplyTo::Thread(sender)));
 
         loop {
             match receiver.recv_timeout(MAX_SYNC_WAIT) {

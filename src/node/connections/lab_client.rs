@@ -9,6 +9,7 @@ use crate::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use crate::http::{Head, HttpError, Response, Service, cross_site, server};
 use crate::node::limits::XML_RPC_UNCOUNTED_BYTES;
 use crate::node::replies::reply::Reply;
+use crate::requests::WaitLimit;
 use crate::settings::cluster::Cluster;
 use crate::text::quote_excerpt;
 use crate::types::{MAX_TEXT_BYTES, Role};
@@ -112,10 +113,8 @@ impl XmlRpcService<'_> {
     /// Sends a request to the raft loop. Returns whether this node is the leader (for a status request), or whether the
     /// string was committed (for an append).
     fn call(&self, request: Request) -> bool {
-        let reply = match request {
-            Request::Append { .. } => self.conn.call_xml_rpc_append(request),
-            _ => self.conn.call(request, &ReplyChannel::new()),
-        };
+        // This client blocks until the node answers.
+        let reply = self.conn.call(request, WaitLimit::WhileMajorityAnswers, &ReplyChannel::new());
 
         match reply {
             Ok(Reply::Answer(Answer::Status(status))) => status.role == Role::Leader,

@@ -7,7 +7,7 @@
 use super::state::{ClientAnswer, TraceItem, VirtualCluster};
 use crate::event::notice::NotLeader;
 use crate::raft::ready::{Committed, Refusal};
-use crate::requests::{ClientRequest, Response, Routing};
+use crate::requests::{ClientRequest, Response, Routing, WaitLimit};
 use crate::store::{Applied, KvStore};
 use crate::types::{Command, LOG_KEY, NodeId, Token};
 use crate::wire::client::{Answer, ErrorCode, Request};
@@ -48,7 +48,7 @@ impl VirtualCluster {
             self.trace.push(TraceItem::Move);
             self.trace.push(TraceItem::Client { at: now, request: label.clone(), answer: None });
 
-            match self.node(id).requests.submit(request, label, now) {
+            match self.node(id).requests.submit(request, label, WaitLimit::AnswerTimeout, now) {
                 Routing::Raft(input) => inputs.push(input),
                 // A request that a real node answers without the algorithm, such as `status`, is not simulated.
                 Routing::Local(ClientRequest { client: label, .. }) => {

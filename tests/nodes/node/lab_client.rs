@@ -118,7 +118,7 @@ fn xml_rpc_append_returns_false_when_the_leader_steps_down() {
     cluster.wait_for_log_lines(leader, "CLIENT     append \"SET 5\" refused: no leader is known", 1);
 }
 
-/// `tests/simulation/xml_rpc_tests.rs` checks the timing, and slow disks and links.
+/// `tests/simulation/wait_limit_tests.rs` checks the timing, and slow disks and links.
 #[test]
 fn xml_rpc_append_returns_false_on_a_leader_without_majority() {
     let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);

@@ -33,7 +33,7 @@ impl World {
         };
         if goes_to_raft_loop {
             // Do not use `deliver`, which drops items if the inbox is full. TCP does not drop requests.
-            node.push_to_inbox(Incoming::Request { request, reply_to });
+            node.push_to_inbox(Incoming::request(request, reply_to));
             return self.poll_node(socket.node);
         }
 

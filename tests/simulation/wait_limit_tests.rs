@@ -1,5 +1,5 @@
-//! Tests when a leader without check-quorum fails an append of the assignment's client. The tests read the leader's log
-//! output, where each failure has a CLIENT line. Times are simulated microseconds.
+//! Tests when a leader without check-quorum fails an append that waits only while a majority answers. The tests read
+//! the log output, where each failure has a CLIENT line. Times are simulated microseconds.
 
 use super::loop_tests::{SLOW_SYNC, clear_trace, idle_cluster_with, run_for};
 use super::profile::{ELECTION_TIMEOUT, HEARTBEAT_INTERVAL, MS, Micros, between};
@@ -7,6 +7,7 @@ use super::world::World;
 use crate::event::EventKind;
 use crate::node::inbox::Incoming;
 use crate::node::raft_loop::io::Time;
+use crate::requests::WaitLimit;
 use crate::wire::client::Request;
 
 const MIN_ELECTION_TIMEOUT: Micros = ELECTION_TIMEOUT.0;
@@ -21,8 +22,16 @@ fn idle_cluster(seed: u64) -> (World, usize) {
 fn append(world: &mut World, node: usize, text: &str) {
     let request = Request::Append { session: None, text: text.into() };
     let reply_to = world.discarded_reply(node);
-    world.nodes[node].push_to_inbox(Incoming::XmlRpcAppend { request, reply_to });
+    let wait_limit = WaitLimit::WhileMajorityAnswers;
+    world.nodes[node].push_to_inbox(Incoming::Request { request, reply_to, wait_limit });
     world.poll_node(node).unwrap();
+}
+
+/// The followers still get heartbeats, so they start no election.
+fn cut_replies(world: &mut World, leader: usize) {
+    for node in &world.nodes {
+        world.network.cut(node.id, world.nodes[leader].id);
+    }
 }
 
 fn client_lines(world: &World) -> Vec<String> {
@@ -43,10 +52,7 @@ fn commit_count(world: &World, text: &str) -> usize {
 #[test]
 fn append_fails_after_an_election_timeout_without_replies() {
     let (mut world, leader) = idle_cluster(0);
-    // The followers still get heartbeats, so they start no election.
-    for node in &world.nodes {
-        world.network.cut(node.id, world.nodes[leader].id);
-    }
+    cut_replies(&mut world, leader);
 
     run_for(&mut world, HEARTBEAT_INTERVAL);
     append(&mut world, leader, "früh");
@@ -107,26 +113,39 @@ fn slow_syncs_fail_no_append() {
     }
 }
 
-/// While a sync blocks the leader, the followers' replies wait in its inbox, here behind the next append.
+/// The time without replies reaches its limit during a sync. The first replies then wait in the leader's inbox, behind
+/// the next append. The sync is too short to count as an interruption of the heartbeats.
 #[test]
 fn replies_that_wait_in_the_inbox_count() {
+    const SYNC_TIME: Micros = HEARTBEAT_INTERVAL / 2;
+
     let (mut world, leader) = idle_cluster(0);
-    stop_timers(&mut world, &[(leader + 1) % 3, (leader + 2) % 3]);
+    cut_replies(&mut world, leader);
+    run_for(&mut world, HEARTBEAT_INTERVAL);
+    let time_left = MIN_ELECTION_TIMEOUT - time_without_replies(&world, leader);
+    run_for(&mut world, time_left - SYNC_TIME / 2);
+    world.network.heal();
 
     // A node takes the duration of its sync from the profile when the sync begins.
     let usual_sync_time = world.profile.sync_time;
-    world.profile.sync_time = (2 * MIN_ELECTION_TIMEOUT, 2 * MIN_ELECTION_TIMEOUT);
+    world.profile.sync_time = (SYNC_TIME, SYNC_TIME);
     append(&mut world, leader, "eins");
     run_for(&mut world, 1);
     world.profile.sync_time = usual_sync_time;
 
     append(&mut world, leader, "zwei");
-    run_for(&mut world, MIN_ELECTION_TIMEOUT);
+    run_for(&mut world, SYNC_TIME * 3 / 4);
     assert_eq!(count_lines(&world, "LEADER    APPEND"), 0, "the sync is not slow");
-    run_for(&mut world, 2 * MIN_ELECTION_TIMEOUT);
+    assert!(time_without_replies(&world, leader) > MIN_ELECTION_TIMEOUT, "the leader has handled a reply");
+    run_for(&mut world, HEARTBEAT_INTERVAL);
 
     assert_eq!(client_lines(&world), Vec::<String>::new());
     assert_eq!(commit_count(&world, "zwei"), 3);
+}
+
+fn time_without_replies(world: &World, leader: usize) -> Micros {
+    let replica = &world.nodes[leader].process.as_ref().unwrap().replica;
+    world.now - replica.io.clock.sim_time_at(replica.last_majority_contact().unwrap())
 }
 
 /// The fault `timer off` stops the heartbeats, and with them the replies.
