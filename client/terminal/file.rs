@@ -3,15 +3,10 @@
 //! A glob like `--csv node_*.py` can make the flag point at an unrelated file. Therefore an existing file is checked
 //! before the command runs. It may be replaced only if it is empty or looks like earlier output of the same command.
 //!
-//! A new or empty file receives the output piece by piece. Earlier output is replaced only at the end, so an
-//! interrupted run does not destroy it. In both cases the file is locked while the command runs, so that concurrent
-//! runs cannot overwrite each other's output.
-//!
-//! A command calls [`OutputFileKind::open`], then [`OutputWriter::append`] for each piece of output, and finally
-//! [`OutputWriter::finish`].
+//! The file is written once, at the end of the command, so an interrupted command leaves the earlier output whole.
 
-use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Read, Seek, Write};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process;
 
@@ -23,9 +18,6 @@ use super::{container, shell};
 
 /// The number of bytes at the start of an existing file that are inspected to recognise its format.
 const HEAD_BYTES: u64 = 4096;
-
-/// The byte order mark. Excel recognises a CSV file as UTF-8 only if it starts with this character.
-const BOM: char = '\u{feff}';
 
 /// The kind of file that a flag writes.
 pub struct OutputFileKind {
@@ -47,128 +39,81 @@ pub enum WayOut {
     Mount,
 }
 
-/// An open output file.
-pub struct OutputWriter {
-    flag: &'static str,
-    /// The path as the user gave it.
-    given_path: PathBuf,
-    destination: Destination,
+/// A file that a command may write. It can also be a pipe, a device, or `-` for standard output.
+pub struct OutputFile {
+    kind: &'static OutputFileKind,
+    path: PathBuf,
 }
 
-enum Destination {
-    /// Standard output, which is selected by the path `-`.
-    Stdout,
-    /// A pipe or a device. It is opened on the first write, because opening a pipe may block until it has a reader.
-    Device { opened: Option<File> },
-    /// A file that did not exist, or was empty.
-    New(NewFile),
-    /// A file with earlier output. The new output is buffered, and replaces the file's contents at the end.
-    Existing { resolved_path: PathBuf, locked_file: File, new_contents: String },
-}
-
-/// A file that is written without buffering. On drop, it is deleted if this program created it and wrote nothing, so
-/// that a command that fails early leaves no empty file.
-struct NewFile {
-    resolved_path: PathBuf,
-    locked_file: File,
-    is_created_by_us: bool,
-}
-
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        if self.is_created_by_us && self.locked_file.metadata().is_ok_and(|metadata| metadata.len() == 0) {
-            let _ = files::remove_file(&self.resolved_path);
+impl OutputFile {
+    /// Fails with a usage error if the file must not be overwritten, and with a runtime error if it cannot be written.
+    pub fn check(kind: &'static OutputFileKind, path: &Path) -> Result<OutputFile, Failure> {
+        let file = OutputFile { kind, path: path.to_owned() };
+        if !file.is_stdout() {
+            file.has_earlier_output()?;
+            check_writable(path).map_err(|error| file.write_failure(&error))?;
         }
-    }
-}
-
-impl OutputFileKind {
-    /// Opens the file, or standard output for `-`. Fails with a usage error if an existing file must not be
-    /// overwritten, and with a runtime error if the file cannot be opened for writing.
-    pub fn open(&self, path: &Path) -> Result<OutputWriter, Failure> {
-        let destination = self.open_destination(path)?;
-        Ok(OutputWriter { flag: self.flag, given_path: path.to_owned(), destination })
+        Ok(file)
     }
 
-    fn open_destination(&self, path: &Path) -> Result<Destination, Failure> {
-        if path == Path::new("-") || path == Path::new("/dev/stdout") {
-            return Ok(Destination::Stdout);
+    pub fn is_stdout(&self) -> bool {
+        self.path == Path::new("-") || self.path == Path::new("/dev/stdout")
+    }
+
+    pub fn write(&self, text: &str) -> Result<(), Failure> {
+        if self.is_stdout() {
+            return ignore_closed_output(print_raw(text));
         }
 
-        let Ok(metadata) = fs::metadata(path) else {
-            // Assume that the file does not exist yet.
-            let (resolved_path, locked_file) = self.open_and_lock(path)?;
-            return Ok(Destination::New(NewFile { resolved_path, locked_file, is_created_by_us: true }));
-        };
-
-        if metadata.is_dir() {
-            Err(self.refusal(path, "is a folder"))
-        } else if metadata.is_file() {
-            self.open_existing_file(path)
-        } else {
-            Ok(Destination::Device { opened: None })
+        // Look again, because the command may have run for a long time.
+        let result =
+            if self.has_earlier_output()? { replace_file(&self.path, text) } else { fs::write(&self.path, text) };
+        match result {
+            // The file may be a pipe whose reader has stopped early. That must not change the command's exit code.
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(self.write_failure(&error)),
+            _ => Ok(()),
         }
     }
 
-    /// Opens an existing regular file, provided that it is empty or has the expected format.
-    fn open_existing_file(&self, path: &Path) -> Result<Destination, Failure> {
-        let head = match read_head(path) {
-            Ok(head) => head,
-            Err(error) => return Err(self.refusal(path, &format!("exists and cannot be read ({error})"))),
-        };
-
-        if head.is_empty() {
-            let (resolved_path, locked_file) = self.open_and_lock(path)?;
-            return Ok(Destination::New(NewFile { resolved_path, locked_file, is_created_by_us: false }));
+    /// Fails if the path has anything else that could be lost.
+    fn has_earlier_output(&self) -> Result<bool, Failure> {
+        if self.path.is_dir() {
+            return Err(self.refusal("is a folder"));
+        }
+        if !self.path.is_file() {
+            return Ok(false);
         }
 
-        let is_earlier_output = (self.has_expected_format)(&head);
-        if !is_earlier_output {
-            return Err(self.refusal(path, &format!("exists and is not {}", self.description)));
+        match read_head(&self.path) {
+            Ok(head) if head.is_empty() => Ok(false),
+            Ok(head) if (self.kind.has_expected_format)(&head) => Ok(true),
+            Ok(_) => Err(self.refusal(&format!("exists and is not {}", self.kind.description))),
+            Err(error) => Err(self.refusal(&format!("exists and cannot be read ({error})"))),
         }
-        let (resolved_path, locked_file) = self.open_and_lock(path)?;
-        Ok(Destination::Existing { resolved_path, locked_file, new_contents: String::new() })
     }
 
-    /// Opens or creates the file, and locks it. Also returns the *resolved* path: `path`, or its target if it is a
-    /// symlink.
-    fn open_and_lock(&self, path: &Path) -> Result<(PathBuf, File), Failure> {
-        let to_failure = |error| self.open_failure(path, &error);
-
-        // Request read access too, because Windows cannot lock a file that is open only for appending.
-        let file = OpenOptions::new().read(true).append(true).create(true).open(path).map_err(to_failure)?;
-        if let Err(TryLockError::WouldBlock) = file.try_lock() {
-            return Err(self.refusal(path, "is being written by another process"));
-        }
-
-        // Resolve a symlink, so that its target is replaced and the link is kept. Only symlinks are canonicalised,
-        // because `canonicalize` fails on some Windows RAM disks.
-        if path.is_symlink() {
-            let target = fs::canonicalize(path).map_err(to_failure)?;
-            return Ok((target, file));
-        }
-        Ok((path.to_owned(), file))
-    }
-
-    fn open_failure(&self, path: &Path, error: &io::Error) -> Failure {
-        if matches!(self.in_container, WayOut::Mount) || !container::in_project_container() {
-            return write_failure(self.flag, path, error);
-        }
-
-        let flag = self.flag;
-        let name = display_name(path);
-        let quoted_name = shell::quote_word(&name);
-        Failure::Failed(format!(
-            "{flag}: cannot write {name}: {error}. This is a container. To get the file on your machine, redirect the \
-             output: {flag} - > {quoted_name}"
-        ))
-    }
-
-    /// Returns the usage error for a file that must not be overwritten.
-    fn refusal(&self, path: &Path, reason: &str) -> Failure {
-        let flag = self.flag;
-        let name = display_name(path);
+    fn refusal(&self, reason: &str) -> Failure {
+        let flag = self.kind.flag;
+        let name = self.display_name();
         Failure::Usage(format!("{flag}: {name} {reason}, so it was not overwritten; choose another name"))
+    }
+
+    fn write_failure(&self, error: &io::Error) -> Failure {
+        let flag = self.kind.flag;
+        let name = self.display_name();
+
+        let explanation = match self.kind.in_container {
+            WayOut::Redirect if container::in_project_container() => format!(
+                "{error}. This is a container. To get the file on your machine, redirect the output: {flag} - > {}",
+                shell::quote_word(&name)
+            ),
+            _ => container::explain_file_error(error),
+        };
+        Failure::Failed(format!("{flag}: cannot write {name}: {explanation}"))
+    }
+
+    fn display_name(&self) -> String {
+        escape_free_text(&self.path.to_string_lossy())
     }
 }
 
@@ -179,98 +124,29 @@ pub fn read_head(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&head).into_owned())
 }
 
-/// Returns the path with its special characters escaped, for an error message.
-fn display_name(path: &Path) -> String {
-    escape_free_text(&path.to_string_lossy())
-}
-
-fn write_failure(flag: &str, path: &Path, error: &io::Error) -> Failure {
-    let explanation = container::explain_file_error(error);
-    Failure::Failed(format!("{flag}: cannot write {}: {explanation}", display_name(path)))
-}
-
-impl OutputWriter {
-    /// Appends text. If an existing file is being replaced, the text is buffered until `finish`.
-    pub fn append(&mut self, chunk: &str) -> Result<(), Failure> {
-        let result = match &mut self.destination {
-            Destination::Stdout => return ignore_closed_output(print_raw(chunk)),
-            Destination::Device { opened } => write_to_device(&self.given_path, opened, chunk),
-            Destination::New(new_file) => new_file.locked_file.write_all(chunk.as_bytes()),
-            Destination::Existing { new_contents, .. } => {
-                new_contents.push_str(chunk);
-                Ok(())
-            }
-        };
-
-        match result {
-            Ok(()) => Ok(()),
-            // The file may be a pipe whose reader has stopped early. That must not change the command's exit code.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            Err(error) => Err(write_failure(self.flag, &self.given_path, &error)),
-        }
+/// Finds out whether the file can be written, and leaves everything as it was.
+fn check_writable(path: &Path) -> io::Result<()> {
+    let exists = path.exists();
+    if exists && !path.is_file() {
+        // Opening a pipe would block until it has a reader, and closing it would end that reader's input.
+        return Ok(());
     }
 
-    /// Prepends [`BOM`] if the contents are not plain ASCII. Call it just before `finish`.
-    #[cfg_attr(not(feature = "exam"), allow(dead_code))]
-    pub fn add_bom_unless_ascii(&mut self) -> Result<(), Failure> {
-        let to_failure = |error| write_failure(self.flag, &self.given_path, &error);
-
-        match &mut self.destination {
-            // The output has been sent, and cannot be changed.
-            Destination::Stdout | Destination::Device { .. } => {}
-            Destination::Existing { new_contents, .. } => {
-                if !new_contents.is_ascii() {
-                    new_contents.insert(0, BOM);
-                }
-            }
-            Destination::New(new_file) => {
-                // Do not open the file again. On a Windows network share (SMB), the lock would block the read.
-                new_file.locked_file.rewind().map_err(to_failure)?;
-                let text = io::read_to_string(&new_file.locked_file).map_err(to_failure)?;
-                let locked_file = new_file.locked_file.try_clone().map_err(to_failure)?;
-
-                // The text is already in the file, so `finish` has to replace the file with a copy that has the BOM.
-                if !text.is_ascii() {
-                    let resolved_path = new_file.resolved_path.clone();
-                    let new_contents = format!("{BOM}{text}");
-                    self.destination = Destination::Existing { resolved_path, locked_file, new_contents };
-                }
-            }
-        }
-        Ok(())
+    OpenOptions::new().append(true).create(true).open(path)?;
+    if !exists {
+        files::remove_file(&resolve_symlink(path)?)?;
     }
-
-    /// Completes the output. If an existing file is being replaced, writes the buffered text.
-    pub fn finish(self) -> Result<(), Failure> {
-        let Destination::Existing { resolved_path, locked_file, new_contents } = self.destination else {
-            return Ok(());
-        };
-
-        // Close the file first, because Windows and SMB shares cannot replace an open file.
-        drop(locked_file);
-        replace_file(&resolved_path, &new_contents).map_err(|error| write_failure(self.flag, &self.given_path, &error))
-    }
-
-    pub fn is_stdout(&self) -> bool {
-        matches!(self.destination, Destination::Stdout)
-    }
+    Ok(())
 }
 
-/// Writes to the pipe or device at `path`. The first call opens it, and keeps it in `opened`.
-fn write_to_device(path: &Path, opened: &mut Option<File>, chunk: &str) -> io::Result<()> {
-    let device = match opened {
-        Some(device) => device,
-        None => {
-            let device = OpenOptions::new().append(true).open(path)?;
-            opened.insert(device)
-        }
-    };
-    device.write_all(chunk.as_bytes())
+/// Only symlinks are canonicalized, because `canonicalize` fails on some Windows RAM disks.
+fn resolve_symlink(path: &Path) -> io::Result<PathBuf> {
+    if path.is_symlink() { fs::canonicalize(path) } else { Ok(path.to_owned()) }
 }
 
-/// Replaces the contents of the file, atomically if that is possible.
+/// Replaces the contents of the file, atomically if that is possible. A symlink to it is kept.
 fn replace_file(path: &Path, text: &str) -> io::Result<()> {
-    let Err(error) = replace_atomically(path, text) else { return Ok(()) };
+    let Err(error) = replace_atomically(&resolve_symlink(path)?, text) else { return Ok(()) };
 
     match error.kind() {
         // Fall back to writing in place if the directory is not writable, or the file is a mount point,
@@ -327,5 +203,25 @@ mod tests {
 
         assert_eq!(result.unwrap_err().kind(), ErrorKind::NotFound);
         assert!(remaining_files.is_empty(), "{remaining_files:?}");
+    }
+
+    #[test]
+    fn foreign_file_that_appears_meanwhile_is_kept() {
+        const KIND: OutputFileKind = OutputFileKind {
+            flag: "--out",
+            description: "ours",
+            has_expected_format: |_| false,
+            in_container: WayOut::Mount,
+        };
+        let path = env::temp_dir().join(format!("raft-lab Notizen {}", process::id()));
+
+        let file = OutputFile::check(&KIND, &path).unwrap();
+        fs::write(&path, "grüße").unwrap();
+        let result = file.write("output");
+        let contents = fs::read_to_string(&path).unwrap();
+        files::remove_file(&path).unwrap();
+
+        assert!(result.unwrap_err().message().contains("exists and is not ours"));
+        assert_eq!(contents, "grüße");
     }
 }

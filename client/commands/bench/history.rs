@@ -14,7 +14,7 @@ use std::time::Instant;
 use raft_lab::text::{number, quote};
 use raft_lab::types::EntryId;
 
-use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
+use crate::terminal::file::{OutputFile, OutputFileKind, WayOut};
 use crate::terminal::output::Failure;
 
 /// Describes the file, so that `--history` can refuse to overwrite a file of another kind.
@@ -48,12 +48,11 @@ pub enum OperationResult {
 }
 
 /// Writes the operations to `file`, in the order of their call times.
-pub fn write(mut file: OutputWriter, operations: &mut [Operation], started_at: Instant) -> Result<(), Failure> {
+pub fn write(file: &OutputFile, operations: &mut [Operation], started_at: Instant) -> Result<(), Failure> {
     operations.sort_by_key(|operation| operation.called_at);
     let lines: String = operations.iter().map(|operation| format_line(operation, started_at)).collect();
 
-    file.append(&lines)?;
-    file.finish()
+    file.write(&lines)
 }
 
 fn format_line(operation: &Operation, started_at: Instant) -> String {

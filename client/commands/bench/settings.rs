@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft_lab::types::{LOG_KEY, MAX_KEY_BYTES, MAX_TEXT_BYTES};
 
 use super::history::HISTORY_FILE;
-use crate::terminal::file::OutputWriter;
+use crate::terminal::file::OutputFile;
 use crate::terminal::options::{Arguments, parse_integer};
 use crate::terminal::output::Failure;
 
@@ -51,7 +51,7 @@ pub struct Settings {
 }
 
 /// Returns the settings, and the opened file of `--history` if that option is given.
-pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<OutputWriter>), Failure> {
+pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<OutputFile>), Failure> {
     arguments.expect_no_positional("bench")?;
     let seconds = arguments.number("--seconds", 1, MAX_SECONDS)?.unwrap_or(DEFAULT_SECONDS);
     let read_percent = parse_read_percent(arguments)?;
@@ -59,7 +59,7 @@ pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<Output
 
     let mut history_file = None;
     if let Some(path) = arguments.value("--history") {
-        history_file = Some(HISTORY_FILE.open(Path::new(path))?);
+        history_file = Some(OutputFile::check(&HISTORY_FILE, Path::new(path))?);
     }
     let keep_history = history_file.is_some();
 

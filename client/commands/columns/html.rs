@@ -9,10 +9,9 @@ use raft_lab::verify::logs::{Logs, check_properties};
 use super::table::{Row, Table};
 use crate::commands::verify::verdict::{Outcome, judge_run};
 use crate::json::{Json, members};
-use crate::log_output::saved_logs::ensure_memory_to_check;
 use crate::page::markup::line_to_html;
 use crate::page::{self, browser};
-use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
+use crate::terminal::file::{OutputFile, OutputFileKind, WayOut};
 use crate::terminal::output::{Failure, may_share_output, pluralize, print_line};
 
 const HTML_FILE: OutputFileKind = OutputFileKind {
@@ -23,39 +22,33 @@ const HTML_FILE: OutputFileKind = OutputFileKind {
 };
 /// The maximum number of rows in an HTML page. Browsers become slow with more.
 const MAX_PAGE_ROWS: usize = 20_000;
-/// Upper bounds on the memory that building the page takes, for each row and for each byte of the rows' JSON.
-const MEMORY_PER_ROW: usize = 2500;
-const MEMORY_PER_JSON_BYTE: usize = 8;
 
 /// The destination of the page: a file, or standard output if the name is `-`.
 pub struct PageFile<'a> {
     name: &'a str,
-    writer: OutputWriter,
+    file: OutputFile,
 }
 
 impl<'a> PageFile<'a> {
     pub fn open(name: &'a str) -> Result<PageFile<'a>, Failure> {
-        let writer = HTML_FILE.open(name.as_ref())?;
-        Ok(PageFile { name, writer })
+        let file = OutputFile::check(&HTML_FILE, name.as_ref())?;
+        Ok(PageFile { name, file })
     }
 
     /// Returns true if a message on standard error could become a part of the page.
     pub fn may_include_stderr(&self) -> bool {
-        self.writer.is_stdout() && may_share_output()
+        self.file.is_stdout() && may_share_output()
     }
 
     /// Writes the page, and prints a summary unless the page itself went to standard output.
-    pub fn write(mut self, table: &Table) -> Result<(), Failure> {
+    pub fn write(self, table: &Table) -> Result<(), Failure> {
         let row_count = table.visible_rows().count();
         if row_count > MAX_PAGE_ROWS {
             return Err(too_many_rows_error(table, row_count));
         }
-        ensure_memory_to_check(table.logs, memory_for_page(table))?;
 
-        let is_stdout = self.writer.is_stdout();
-        self.writer.append(&build_page(table))?;
-        self.writer.finish()?;
-        if is_stdout {
+        self.file.write(&build_page(table))?;
+        if self.file.is_stdout() {
             return Ok(());
         }
 
@@ -78,16 +71,6 @@ fn too_many_rows_error(table: &Table, row_count: usize) -> Failure {
     help += &format!("select a range with --from and --to (between {start} and {end}), or omit --html");
 
     Failure::Failed(format!("{problem}\nhelp: {help}"))
-}
-
-/// Estimates how many bytes the table and its page need.
-fn memory_for_page(table: &Table) -> usize {
-    let mut bytes = size_of_val(table.rows.as_slice());
-    for row in rows_before_visible_range(table).chain(table.visible_rows()) {
-        let json = browser::escape_for_script(&row_to_json(row));
-        bytes += MEMORY_PER_ROW + MEMORY_PER_JSON_BYTE * json.len();
-    }
-    bytes
 }
 
 fn build_page(table: &Table) -> String {

@@ -13,11 +13,11 @@ use raft_lab::types::field::parse_node_id;
 
 use crate::stories::scenario::narrator::Narrator;
 use crate::stories::scenario::runnable_story::RunnableStory;
-use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut};
+use crate::terminal::file::{OutputFile, OutputFileKind, WayOut};
 use crate::terminal::output::Failure;
 use crate::terminal::{container, shell};
 
-/// The kind of file that `--keep` writes. `open` refuses to overwrite a file whose content is not log output.
+/// The kind of file that `--keep` writes.
 const LOG_FILE: OutputFileKind = OutputFileKind {
     flag: "--keep",
     description: "log output of client scenario",
@@ -36,7 +36,7 @@ fn is_log_output(text: &str) -> bool {
 /// The open log files of one scenario.
 pub struct LogFiles {
     directory: PathBuf,
-    files: Vec<(NodeId, OutputWriter)>,
+    files: Vec<(NodeId, OutputFile)>,
 }
 
 impl LogFiles {
@@ -52,7 +52,7 @@ impl LogFiles {
         let mut files = Vec::new();
         for node in (1..=scenario.size).map(NodeId) {
             let path = directory.join(format!("{node}.log"));
-            let file = LOG_FILE.open(&path)?;
+            let file = OutputFile::check(&LOG_FILE, &path)?;
             files.push((node, file));
         }
         Ok(LogFiles { directory, files })
@@ -60,10 +60,9 @@ impl LogFiles {
 
     /// Writes each node's log output to its file, and prints the commands with which the user can inspect the files.
     pub fn save(self, output_by_node: &BTreeMap<NodeId, String>, narrator: &Narrator) -> Result<(), Failure> {
-        for (node, mut file) in self.files {
+        for (node, file) in self.files {
             let output = output_by_node.get(&node).map(String::as_str).unwrap_or_default();
-            file.append(output)?;
-            file.finish()?;
+            file.write(output)?;
         }
         print_inspection_commands(&self.directory, narrator)
     }

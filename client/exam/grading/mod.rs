@@ -52,7 +52,7 @@ use submissions::Submissions;
 use crate::exam::csv;
 use crate::exam::student::processes::Python;
 use crate::page::browser;
-use crate::terminal::file::{OutputFileKind, OutputWriter, WayOut, read_head};
+use crate::terminal::file::{OutputFile, OutputFileKind, WayOut, read_head};
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{
     Failure, as_usage_error, combine_exit_codes, print_ignoring_closed_output, print_stderr,
@@ -78,7 +78,7 @@ pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let python = Python::require("exam")?;
     let pages_dir = arguments.value("--save").map(PageDir::create).transpose()?;
 
-    exam_output.add_csv_row(&grade_table::header(&checks))?;
+    exam_output.table += &grade_table::header(&checks);
     exam_output.print(&banner(&python))?;
 
     // A worker often blocks while it waits for its nodes, so one extra thread keeps the CPUs busy.
@@ -117,7 +117,7 @@ fn report_results(
             let page_list = dir.update(&path, &outcomes);
             exam_output.print(&page_list)?;
         }
-        exam_output.add_csv_row(&grade_table::row(checks, &outcomes, &name))?;
+        exam_output.table += &grade_table::row(checks, &outcomes, &name);
     }
 
     let file_count = submissions.graded_paths.len();
@@ -181,43 +181,28 @@ fn receives_output_of_this_run(path: &Path, arguments: &Arguments) -> bool {
 /// code differs from that of a failed check.
 struct ExamOutput {
     /// `None` without `--csv`.
-    csv_writer: Option<OutputWriter>,
-    /// The rows for standard output. They are held back, because the last one may need a byte order mark at the start.
-    held_rows: String,
+    csv_file: Option<OutputFile>,
+    table: String,
 }
 
 impl ExamOutput {
     fn open(csv_name: Option<&str>) -> Result<ExamOutput, Failure> {
-        let opened = csv_name.map(|name| CSV_FILE.open(Path::new(name)));
-        let csv_writer = opened.transpose().map_err(as_usage_error)?;
-        Ok(ExamOutput { csv_writer, held_rows: String::new() })
+        let checked = csv_name.map(|name| OutputFile::check(&CSV_FILE, Path::new(name)));
+        let csv_file = checked.transpose().map_err(as_usage_error)?;
+        Ok(ExamOutput { csv_file, table: String::new() })
     }
 
     /// Prints to standard output, or to standard error if the CSV goes to standard output.
     fn print(&self, text: &str) -> Result<(), Failure> {
-        if self.csv_writer.as_ref().is_some_and(OutputWriter::is_stdout) {
+        if self.csv_file.as_ref().is_some_and(OutputFile::is_stdout) {
             print_stderr(text);
             return Ok(());
         }
         print_ignoring_closed_output(text).map_err(as_usage_error)
     }
 
-    fn add_csv_row(&mut self, row: &str) -> Result<(), Failure> {
-        let Some(writer) = &mut self.csv_writer else { return Ok(()) };
-        if writer.is_stdout() {
-            self.held_rows.push_str(row);
-            return Ok(());
-        }
-        writer.append(row).map_err(as_usage_error)
-    }
-
     fn finish(self) -> Result<(), Failure> {
-        let Some(mut writer) = self.csv_writer else { return Ok(()) };
-        if writer.is_stdout() {
-            writer.append(&csv::with_bom_unless_ascii(self.held_rows)).map_err(as_usage_error)?;
-        } else {
-            writer.add_bom_unless_ascii().map_err(as_usage_error)?;
-        }
-        writer.finish().map_err(as_usage_error)
+        let Some(csv_file) = self.csv_file else { return Ok(()) };
+        csv_file.write(&csv::with_bom_unless_ascii(self.table)).map_err(as_usage_error)
     }
 }

@@ -15,7 +15,7 @@ use super::report::replay_command;
 use super::result::{CheckError, CheckFailure};
 use crate::json::Json;
 use crate::page::browser;
-use crate::terminal::file::{OutputFileKind, WayOut, read_head};
+use crate::terminal::file::{OutputFile, OutputFileKind, WayOut, read_head};
 use crate::terminal::output::Failure;
 
 /// Opening a file through this refuses to overwrite an existing file that is not such a page.
@@ -104,7 +104,5 @@ fn save_page(path: &Path, student_file: &str, failure: &CheckFailure) -> Result<
 
     let html = browser::standalone_page(&page);
 
-    let mut writer = HTML_FILE.open(path)?;
-    writer.append(&html)?;
-    writer.finish()
+    OutputFile::check(&HTML_FILE, path)?.write(&html)
 }

@@ -62,18 +62,41 @@ fn html_flag_rejects_directory() {
 }
 
 #[test]
-#[cfg(all(feature = "exam", unix))] // the exam does not run on Windows
-fn exam_rejects_csv_file_locked_by_another_process() {
+#[cfg(unix)]
+fn output_goes_to_a_pipe_a_device_or_the_target_of_a_link() {
     let dir = TempDir::new();
-    let file = dir.path().join("grades.csv").display().to_string();
-    fs::write(&file, "").unwrap();
-    let locked_file = fs::File::open(&file).unwrap();
-    locked_file.lock().unwrap();
-    assert_failure(
-        &run_client(&[], &["exam", "--csv", &file, "node_B.py"]),
-        2,
-        &["--csv", "is being written by another process"],
-    );
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    fs::write(path("run.log"), LOG_LINE).unwrap();
+    let write_page = |name: &str| {
+        let output = run_client(&[], &["columns", &path("run.log"), "--html", name]);
+        assert!(output.status.success(), "{output:?}");
+    };
+
+    write_page("/dev/null");
+
+    assert!(std::process::Command::new("mkfifo").arg(path("Röhre 1")).status().unwrap().success());
+    let pipe = path("Röhre 1");
+    let reader = std::thread::spawn(move || fs::read_to_string(pipe).unwrap());
+    write_page(&path("Röhre 1"));
+    assert!(reader.join().unwrap().contains("12:00:01.000 node_1"));
+
+    // The first run creates the target, and the second replaces it.
+    std::os::unix::fs::symlink(path("target.html"), path("link.html")).unwrap();
+    for _ in 0..2 {
+        write_page(&path("link.html"));
+        assert!(dir.path().join("link.html").is_symlink());
+        assert!(fs::read_to_string(path("target.html")).unwrap().contains("12:00:01.000 node_1"));
+    }
+}
+
+#[test]
+fn failed_command_leaves_no_new_file() {
+    let dir = TempDir::new();
+    let [log, page] = ["nothing", "Zoë 1.html"].map(|name| dir.path().join(name).display().to_string());
+    fs::write(&log, "no line\n").unwrap();
+
+    assert_failure(&run_client(&[], &["columns", &log, "--html", &page]), 1, &["no log lines"]);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
 }
 
 #[test]

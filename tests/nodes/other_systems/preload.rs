@@ -17,9 +17,6 @@ const EAI_SYSTEM: i32 = -11;
 const EINVAL: i32 = 22;
 const EMFILE: i32 = 24;
 const F_GETFL: i32 = 3;
-const LOCK_NB: i32 = 4;
-const LOCK_SH: i32 = 1;
-const LOCK_UN: i32 = 8;
 const O_APPEND: i32 = 0o2000;
 const O_NONBLOCK: i32 = 0o4000;
 const O_WRONLY: i32 = 1;
@@ -146,23 +143,7 @@ interpose!(fn open64(path: *const c_char, flags: i32, mode: u32) -> i32 = |origi
         *__errno_location() = EACCES;
         return -1;
     }
-    let fd = original(path, flags, mode);
-    // On an SMB share, a lock is mandatory: all other descriptors of the file are unusable. Here, opening one fails.
-    if fd >= 0 && imitates("smb") && (flock(fd, LOCK_SH | LOCK_NB) != 0 || flock(fd, LOCK_UN) != 0) {
-        close(fd);
-        *__errno_location() = EACCES;
-        return -1;
-    }
-    fd
-});
-
-// On an SMB share, a locked file cannot be replaced.
-interpose!(fn rename(from: *const c_char, to: *const c_char) -> i32 = |original| {
-    if imitates("smb") && close(open64(to, 0, 0)) != 0 && Path::new(&*CStr::from_ptr(to).to_string_lossy()).exists() {
-        *__errno_location() = EACCES;
-        return -1;
-    }
-    original(from, to)
+    original(path, flags, mode)
 });
 
 static IS_READING_STDIN: AtomicBool = AtomicBool::new(false);
