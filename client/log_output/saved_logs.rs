@@ -6,12 +6,12 @@
 //! different clusters apart.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{BufReader, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use raft_lab::text::number;
-use raft_lab::verify::logs::{LogReadError, LogReader, Logs, MAX_LINES};
+use raft_lab::verify::logs::{LogReadError, LogReader, Logs, MAX_INPUT_GIB, MAX_LINES};
 use raft_lab::{runs, stdio};
 
 use super::kept_runs::{self, CHECK_COMMAND, Selection};
@@ -119,12 +119,12 @@ fn run_name(dir: &Path) -> String {
 
 fn read_run(mut reader: LogReader, dir: &Path) -> Result<LogReader, Failure> {
     let names = runs::output_file_names(dir).map_err(|error| kept_runs::read_error(dir, &error))?;
-    let lengths = current_lengths(names.iter().map(|name| dir.join(name)));
+    let lengths = current_lengths(names.iter().map(|name| dir.join(name)))?;
 
     for (name, length) in names.iter().zip(lengths) {
         let path = dir.join(name);
         match File::open(&path) {
-            Ok(file) => reader.read(name, BufReader::new(file.take(length))).map_err(to_failure)?,
+            Ok(file) => read_file(&mut reader, name, file, length)?,
             Err(error) if error.kind() == ErrorKind::NotFound => {}
             Err(error) => return Err(kept_runs::read_error(&path, &error)),
         }
@@ -133,7 +133,7 @@ fn read_run(mut reader: LogReader, dir: &Path) -> Result<LogReader, Failure> {
 }
 
 fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Failure> {
-    let lengths = current_lengths(names.iter().map(PathBuf::from));
+    let lengths = current_lengths(names.iter().map(PathBuf::from))?;
 
     for (index, name) in names.iter().enumerate() {
         let earlier_names = &names[..index];
@@ -142,29 +142,42 @@ fn read_files(mut reader: LogReader, names: &[String]) -> Result<LogReader, Fail
         }
 
         if name == "-" {
-            reader.read("(stdin)", stdio::stdin()).map_err(to_failure)?;
+            reader.read_pipe("(stdin)", stdio::stdin()).map_err(to_failure)?;
         } else {
-            let file = open_file(name)?.take(lengths[index]);
-            reader.read(name, BufReader::new(file)).map_err(to_failure)?;
+            read_file(&mut reader, name, open_file(name)?, lengths[index])?;
         }
     }
     Ok(reader)
 }
 
-/// Returns how many bytes to read from each file. Running nodes go on writing while the files are read one by one. So
-/// all files are cut at the same moment, or the first would seem to end early.
-fn current_lengths(paths: impl Iterator<Item = PathBuf>) -> Vec<u64> {
-    let current_length = |path| match fs::metadata(path) {
-        Ok(metadata) if metadata.is_file() => metadata.len(),
-        // A pipe has no length, and a run's notice may appear later.
-        _ => u64::MAX,
+fn read_file(reader: &mut LogReader, name: &str, file: File, length: Option<u64>) -> Result<(), Failure> {
+    let result = match length {
+        Some(length) => reader.read(name, BufReader::new(file.take(length))),
+        None => reader.read_pipe(name, BufReader::new(file)),
     };
-    paths.map(current_length).collect()
+    result.map_err(to_failure)
 }
 
-/// Fails if checking `logs` would need too much memory. The command itself will need `extra_bytes`.
-pub fn ensure_memory_to_check(logs: &Logs, extra_bytes: usize) -> Result<(), Failure> {
-    logs.ensure_room_to_check(extra_bytes).map_err(|error| Failure::Usage(error.to_string()))
+/// Returns how many bytes to read from each file. Running nodes go on writing while the files are read one by one. So
+/// all files are cut at the same moment, or the first would seem to end early.
+///
+/// A pipe has no length, and neither has a run's notice, which may appear later.
+fn current_lengths(paths: impl Iterator<Item = PathBuf>) -> Result<Vec<Option<u64>>, Failure> {
+    let mut lengths = Vec::new();
+    let mut total = 0;
+    for path in paths {
+        let length = fs::metadata(&path).ok().filter(Metadata::is_file).map(|metadata| metadata.len());
+        lengths.push(length);
+
+        total += length.unwrap_or(0);
+        if total > MAX_INPUT_GIB << 30 {
+            let name = path.display();
+            return Err(Failure::Usage(format!(
+                "cannot read {name}: too much input: the limit is {MAX_INPUT_GIB} GiB"
+            )));
+        }
+    }
+    Ok(lengths)
 }
 
 fn open_file(name: &str) -> Result<File, Failure> {
@@ -182,7 +195,6 @@ fn to_failure(error: LogReadError) -> Failure {
         // For example: `run.zip is a zip archive: unpack it first (unzip)`.
         LogReadError::NoLog(name, type_and_advice) => format!("{name} is {type_and_advice}"),
         LogReadError::TooLong => format!("too many lines: the limit is {MAX_LINES}"),
-        LogReadError::OutOfRoom(error) => error.to_string(),
     };
     Failure::Usage(message)
 }

@@ -15,7 +15,7 @@ use raft_lab::verify::logs::LogReader;
 
 use crate::commands::verify::checklist::Topic;
 use crate::log_output::kept_runs;
-use crate::log_output::saved_logs::{Input, ensure_memory_to_check};
+use crate::log_output::saved_logs::Input;
 use crate::terminal::options::{Action, Arguments, Command, Options};
 use crate::terminal::output::{Failure, ProgressLine, as_usage_error, may_share_output, print_raw, print_stderr};
 use choice::Choice;
@@ -105,7 +105,6 @@ fn search_input(input: &Input, choice: &mut Choice, progress: &ProgressLine) -> 
     if logs.lines.is_empty() {
         return Err(Failure::Usage(input.no_lines_error(&logs)));
     }
-    ensure_memory_to_check(&logs, logs.lines.len() * rows::MEMORY_PER_LINE)?;
 
     // A file may have the output of several clusters.
     progress.show(format_args!("searching {}", input.name()));

@@ -6,7 +6,6 @@ use raft_lab::event::EventKind;
 use raft_lab::verify::logs::LogLine;
 use raft_lab::wire::fault::Fault;
 
-use crate::commands::columns::table;
 use crate::commands::verify::checklist::{Example, injected_fault};
 
 /// The middle of a longer table is left out.
@@ -15,8 +14,6 @@ const MAX_ROWS: usize = 200;
 const ROWS_AT_EACH_END: usize = 50;
 /// It also keeps this many rows before each main event, such as the votes before a win.
 const ROWS_BEFORE_KEY: usize = 20;
-/// An upper bound on the memory for each line of a run. A vector may have twice the room that it needs.
-pub const MEMORY_PER_LINE: usize = size_of::<table::Row>() + 2 * size_of::<Row>();
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Row {

@@ -431,3 +431,17 @@ fn memory_is_a_small_multiple_of_the_input() {
     let ratio = (peak_kib * 1024) as f64 / text.len() as f64;
     assert!((1.0..5.5).contains(&ratio), "{ratio:.1} bytes of memory per byte of input");
 }
+
+/// The file is sparse, and its contents would be refused for another reason.
+#[test]
+#[cfg(unix)]
+fn file_that_is_too_large_is_refused_by_its_size() {
+    let dir = TempDir::new();
+    let path = dir.path().join("großer Lauf.log");
+    fs::write(&path, b"PK\x03\x04").unwrap();
+    fs::File::options().write(true).open(&path).unwrap().set_len((4 << 30) + 1).unwrap();
+
+    let (exit_code, _, stderr) = run_verify(&[path.to_str().unwrap()], "");
+    assert_eq!(exit_code, Some(2), "{stderr}");
+    assert!(stderr.contains("großer Lauf.log: too much input: the limit is 4 GiB"), "{stderr}");
+}

@@ -18,7 +18,7 @@
 //!    that only the other nodes' lines show. The result is [`Logs`].
 //! 4. [`check_properties`] returns the [`Verdicts`], one per Raft property. [`ViolationReport`] describes a violation.
 //!
-//! All lines are kept in memory, and `memory` limits how much they may need.
+//! All lines are kept in memory, up to [`MAX_LINES`] and [`MAX_INPUT_GIB`].
 //!
 //! For a cluster that is still running, [`LiveChecker`] checks the lines as they arrive.
 
@@ -26,7 +26,6 @@ mod clusters;
 mod early_ends;
 mod encoding;
 mod live;
-mod memory;
 mod merged;
 mod ordering;
 mod original;
@@ -43,9 +42,8 @@ mod verdict;
 mod wrapped;
 
 pub use live::LiveChecker;
-pub use memory::OutOfRoom;
 pub use merged::Logs;
 pub use ordering::LogLine;
 pub use parsed::{FilePlace, Hole};
-pub use reader::{LogReadError, LogReader, MAX_LINES};
+pub use reader::{LogReadError, LogReader, MAX_INPUT_GIB, MAX_LINES};
 pub use verdict::{Verdict, Verdicts, ViolationReport, check_properties};

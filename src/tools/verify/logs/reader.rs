@@ -1,12 +1,9 @@
 //! Parses files of log output into lines, for `client verify` and the other commands that read saved logs.
 //!
-//! A node ends each log line with a *mark*, such as `#6cygh`: a sequence number, and a checksum that proves the line
-//! intact. Older releases, and nodes with `MARKS=off`, write *unmarked* lines.
-//!
 //! Users copy their logs from terminals and web pages, so a line of the input is not always one log line:
 //!
 //! 1. It may hold several log lines that have lost their newlines. It is cut after each mark.
-//! 2. It may be a *fragment* of a log line that a terminal has wrapped. A log line is therefore *pending* until its
+//! 2. It may be a fragment of a log line that a terminal has wrapped. A log line is therefore *pending* until its
 //!    mark has been read. If the next log line begins first, the pending one is taken to be unmarked.
 //!
 //! Step 3 parses the resulting log lines. Each step has its own `impl` block below.
@@ -17,7 +14,6 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
 
 use super::encoding::{self, FileKind};
-use super::memory::{OutOfRoom, ReadingMemory};
 use super::merged::Logs;
 use super::original::OriginalTexts;
 use super::parsed::{FilePlace, Hole, MarkInfo, ParsedLine};
@@ -36,7 +32,10 @@ pub const MAX_LINES: usize = 2_000_000;
 /// The maximum number of consecutive lines that are not log lines. Like [`MAX_INPUT_GIB`], it ends an endless input.
 const MAX_OTHER_LINES: usize = 5_000_000;
 /// The maximum size of all files together, as UTF-8.
-const MAX_INPUT_GIB: u64 = 4;
+pub const MAX_INPUT_GIB: u64 = 4;
+/// The maximum size of the log lines from a pipe. They are kept, up to twice, so an endless input of long lines would
+/// exhaust 4 GB of memory before it reaches another limit.
+const MAX_PIPED_LINES_GIB: u64 = 1;
 /// The maximum terminal width, in characters. A longer line cannot be a fragment of a wrapped line.
 const MAX_TERMINAL_WIDTH: usize = 1000;
 
@@ -49,8 +48,6 @@ pub enum LogReadError {
     NoLog(String, &'static str),
     /// The files contain more than [`MAX_LINES`] lines.
     TooLong,
-    /// The lines would need too much memory.
-    OutOfRoom(OutOfRoom),
 }
 
 /// Reads log output from one or more files into [`Logs`].
@@ -60,6 +57,8 @@ pub struct LogReader {
     keeps_text: bool,
 
     // The state of the file that is being read.
+    /// The size of its log lines so far, or `None` unless it is a pipe.
+    piped_line_bytes: Option<u64>,
     /// The latest line, if its mark has not been read yet.
     pending: Option<PendingLine>,
     /// The width of the longest line so far, as a guess at the terminal width.
@@ -76,7 +75,6 @@ pub struct LogReader {
     /// The appended strings that the events in `lines` share.
     strings: HashSet<Arc<str>>,
     byte_count: u64,
-    memory: ReadingMemory,
     /// The value of `skipped` when the latest log line began.
     skipped_before_last_line: usize,
     /// The hashes of all unmarked lines, to detect duplicates. A node never logs the same line twice in a millisecond.
@@ -124,6 +122,14 @@ impl LogReader {
         }
     }
 
+    /// Like [`LogReader::read`], for input whose size is unknown, and which may never end.
+    pub fn read_pipe(&mut self, name: &str, input: impl BufRead) -> Result<(), LogReadError> {
+        self.piped_line_bytes = Some(0);
+        let result = self.read(name, input);
+        self.piped_line_bytes = None;
+        result
+    }
+
     /// Adds an already parsed line. `text` includes the mark, if there is one.
     pub fn add_event(&mut self, text: &str, event: &Event) {
         let place = FilePlace { file: 0, line: self.lines.len() as u32 + 1, part: 0 };
@@ -153,7 +159,6 @@ impl LogReader {
         logs.has_no_marks = has_no_marks;
         logs.duplicate_count = self.unmarked_duplicate_count + grouped.duplicate_count;
         logs.lost_newlines_at = self.lost_newlines_at;
-        logs.event_bytes = self.memory.event_bytes;
         logs.note_lost_lines(self.files_with_notice);
         logs.has_garbled_line = has_garbled_line(&logs, &self.maybe_garbled);
 
@@ -223,12 +228,13 @@ impl LogReader {
         if self.lines.len() + self.lab_container_lines.len() > MAX_LINES {
             return Err(LogReadError::TooLong);
         }
-        self.memory.ensure_room().map_err(LogReadError::OutOfRoom)?;
 
         let reason = if self.skipped - self.skipped_before_last_line > MAX_OTHER_LINES {
             format!("too many consecutive lines that are not log lines: the limit is {MAX_OTHER_LINES}")
         } else if self.byte_count > MAX_INPUT_GIB << 30 {
             format!("too much input: the limit is {MAX_INPUT_GIB} GiB")
+        } else if self.piped_line_bytes.is_some_and(|bytes| bytes > MAX_PIPED_LINES_GIB << 30) {
+            format!("too much input: the limit is {MAX_PIPED_LINES_GIB} GiB of log lines, unless you name a file")
         } else {
             return Ok(());
         };
@@ -256,9 +262,11 @@ impl LogReader {
     fn finish_file(&mut self, name: &str) -> Result<(), LogReadError> {
         self.abandon_pending();
 
+        // The input has ended, and the lines below were counted when they were deferred.
+        self.piped_line_bytes = None;
+
         let first_copy = self.lines.len();
         for (place, text) in std::mem::take(&mut self.lab_container_lines) {
-            self.memory.remove_deferred_line(&text);
             if Mark::split(&text).is_some() {
                 self.parse_marked(place, &text);
             } else {
@@ -320,7 +328,6 @@ impl LogReader {
         self.skipped_before_last_line = self.skipped;
         if looks_garbled(&fragment.text) {
             self.maybe_garbled.insert(place);
-            self.memory.add_hole();
         }
 
         let is_from_lab_container = is_from_lab_container(raw_line);
@@ -384,8 +391,14 @@ impl LogReader {
     }
 
     fn defer_lab_container_line(&mut self, place: FilePlace, text: &str) {
-        self.memory.add_deferred_line(text);
+        self.count_line_bytes(text);
         self.lab_container_lines.push((place, text.into()));
+    }
+
+    fn count_line_bytes(&mut self, text: &str) {
+        if let Some(bytes) = &mut self.piped_line_bytes {
+            *bytes += text.len() as u64;
+        }
     }
 }
 
@@ -457,12 +470,10 @@ impl LogReader {
         }
 
         let event = event.map(Arc::new);
-        let line = ParsedLine { place, node, event, mark, is_lab_copy: false };
-        self.memory.add_line(&line);
-        self.lines.push(line);
+        self.lines.push(ParsedLine { place, node, event, mark, is_lab_copy: false });
+        self.count_line_bytes(text);
 
         if self.keeps_text {
-            self.memory.add_text(text);
             self.texts.push(text.into());
         }
     }
@@ -476,7 +487,6 @@ impl LogReader {
             if let Some(known) = self.strings.get(string) {
                 *string = known.clone();
             } else {
-                self.memory.add_string(string);
                 self.strings.insert(string.clone());
             }
         }
