@@ -1,9 +1,7 @@
-//! The *active* file of the write-ahead log: the one that `wal.rs` appends to. This module tracks its length, and
-//! checks that nobody else has changed it.
+//! The active file of the write-ahead log, which `wal.rs` appends to. This module tracks its length, and checks that
+//! nobody else has changed it.
 //!
-//! The file consists of text, followed by NUL bytes that reserve room for more. The text is a sequence of *batches*,
-//! groups of records that are written together. The first batch is a header that names the node (the file's *owner*).
-//! In every file but `wal.1`, the second is the *opening batch*, which repeats state from the previous file.
+//! The file consists of text, followed by NUL bytes that reserve room for more.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};

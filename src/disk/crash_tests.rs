@@ -1,10 +1,9 @@
 //! Tests of recovery from a new log file that is torn at any byte, and of corruption that no crash can cause.
 //! `tests/power_loss` covers crashes between the steps of log compaction.
 //!
-//! - *Rotating* starts a new log file, and returns a job that writes a snapshot to a temporary file. The snapshot's
-//!   last entry is the *base*. The log file's header is followed by the *opening batch*: a base record, the vote, the
-//!   identity and any later entries.
-//! - *Publishing* gives the snapshot its final name, and deletes the older files.
+//! - Rotating starts a new log file, and returns a job that writes a snapshot to a temporary file. The log file's
+//!   opening batch has a base record, the vote, the identity and any later entries.
+//! - Publishing gives the snapshot its final name, and deletes the older files.
 //! - *Installing* replaces the log with a snapshot from the leader.
 //!
 //! A [`History`] is an in-memory model of the expected state.

@@ -1,8 +1,8 @@
 //! Tests of log rotation, and of writing, receiving and reading snapshots.
 //!
-//! `Wal::rotate` starts a new log file after the *base*, the last entry of the next snapshot. It returns a job that
-//! writes this snapshot to a temporary file. `Wal::publish` makes that file the current snapshot, and `Wal::install`
-//! does the same for a snapshot from the leader.
+//! `Wal::rotate` starts a new log file after the last entry of the next snapshot. It returns a job that writes this
+//! snapshot to a temporary file. `Wal::publish` makes that file the current snapshot, and `Wal::install` does the same
+//! for a snapshot from the leader.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -4,7 +4,7 @@
 //! If it is missing, the directory has format 1 or 2, because early releases with format 2 did not write it. If it says
 //! 2, someone may since have run an old release, which ignores the file and writes format 1.
 //!
-//! The formats differ in how they store the *trusted disks*: for each node, the id of the data directory it must use.
+//! The formats differ in how they store the registered disks.
 //!
 //! | format | log records for the trusted disks | first line of a snapshot |
 //! |---|---|---|

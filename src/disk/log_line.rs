@@ -1,7 +1,7 @@
 //! One line of a log file: `CRC BATCH.POS/COUNT RECORD`, such as `fa7ef808 2.2/2 entry 1@1 no-op`.
 //!
 //! CRC is the checksum of the rest of the line, the *payload*. The line holds record number POS of the COUNT records in
-//! batch number BATCH. A *batch* is a group of records that is written and synced together.
+//! batch number BATCH.
 //!
 //! `log_text.rs` writes lines with [`push_line`], and `log_scan.rs` reads them with [`check_line`]. `record.rs` encodes
 //! the record itself.

@@ -1,19 +1,17 @@
 //! Parses one file of the write-ahead log, and tells a crash from corruption. `recover.rs` calls [`scan_file`] at
 //! startup for each of the files `wal.1`, `wal.2` … `log_text.rs` describes their format.
 //!
-//! Each line holds one record. A *batch* is a group of records that is written and synced together. A line's
-//! *position*, such as `7.2/3`, means "batch 7, record 2 of 3". Batch 1 is the *header*, which names the node.
+//! Each line holds one record. A line's *position*, such as `7.2/3`, means "batch 7, record 2 of 3".
 //!
-//! A file `wal.N` after the first continues the log after some entry, its *base*. The log up to the base is in
-//! `snapshot.N` or, while that does not exist, in the earlier files. Batch 2 of such a file is the *opening batch*,
-//! which starts with a record that names the base.
+//! The log up to the base of a file `wal.N` is in `snapshot.N` or, while that does not exist, in the earlier files. The
+//! file's opening batch starts with a record that names the base.
 //!
 //! # Torn write or corruption?
 //!
 //! Batch 8 is written only after batch 7 is synced. Suppose that a line of batch 7 is damaged:
 //!
 //! - If a valid record of batch 8 or later follows, batch 7 had been synced. The file is corrupt, and the scan fails.
-//! - Otherwise it counts as a *torn write*: a crash has interrupted batch 7 before its sync, so the node has sent no
+//! - Otherwise it counts as a torn write: a crash has interrupted batch 7 before its sync, so the node has sent no
 //!   message that depends on it. The scan succeeds, with the state after batch 6. Corruption after the sync looks the
 //!   same, so `removed.rs` saves the batch.
 

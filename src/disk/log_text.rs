@@ -5,9 +5,9 @@
 //!
 //! # Batches
 //!
-//! A *record* is one change to the node's persistent state. A *batch* is a group of records that is written and synced
-//! together. Each line holds one record, as `CRC BATCH.POS/COUNT RECORD`. It is record number POS of the COUNT records
-//! in batch number BATCH, and CRC is the CRC-32 of the rest of the line, excluding the newline:
+//! A *batch* is a group of records that is written and synced together. Each line holds one record, as
+//! `CRC BATCH.POS/COUNT RECORD`. It is record number POS of the COUNT records in batch number BATCH, and CRC is the
+//! CRC-32 of the rest of the line, excluding the newline:
 //!
 //! ```text
 //! 719a368d 1.1/1 node 1 of 3 disk=9f3a01c2d4e5f607
@@ -25,7 +25,7 @@
 //! # Files after the first
 //!
 //! Log compaction starts a new file `wal.N`, and then writes a snapshot, `snapshot.N`, to replace the earlier files.
-//! The last entry that this snapshot covers is the new file's *base*. Batch 2 of the file is its *opening batch*
+//! The last entry that this snapshot covers is the new file's base. Batch 2 of the file is its *opening batch*
 //! ([`crate::raft::Raft::opening_records`]). It names the base, and repeats the state that the snapshot lacks, such as
 //! the term, the vote and the entries after the base. The header and the opening batch share one write and one sync.
 //!
@@ -36,7 +36,7 @@
 //! 4abc2717 2.3/3 entry 101@3 append "SET 5"
 //! ```
 //!
-//! `sum` is the log's *running checksum*: one checksum over all entries from index 1 up to the base.
+//! `sum` is the log's running checksum (`raft/log.rs`) at the base.
 
 use std::fmt;
 

@@ -11,8 +11,7 @@
 //! | `base 100@3 sum=1f3c09aa` | the last entry in a snapshot, and the log's checksum up to that entry |
 //! | `identity cluster=… node_1 disk=… since=0@0 node_3 disk=…` | the cluster id, and each node's disk |
 //!
-//! A *disk* is a data directory, identified by a random id. A node that has lost its disk must be *readmitted* with a
-//! new one. `since` is the entry that did so, or `0@0` for a node's first disk.
+//! `since` is the entry that readmitted the node with this disk, or `0@0` for a node's first disk.
 
 use std::fmt::{self, Write};
 

@@ -1,12 +1,7 @@
 //! Rebuilds a node's persistent state from the contents of its log files. Performs no I/O: at startup, `open.rs` passes
 //! each file to a [`Replay`], and then repairs the directory as the result says.
 //!
-//! The log files are `wal.1`, `wal.2` … The last one is the *active* file, which the node appends to. A snapshot
-//! `snapshot.N` replaces all files before `wal.N`.
-//!
-//! A *batch* is a group of records that is written and synced together. The first batch of a file is its *header*. In
-//! every file but `wal.1`, the second is the *opening batch*. It names the file's *base*, the entry after which the
-//! file continues the log.
+//! The log files are `wal.1`, `wal.2` … A snapshot `snapshot.N` replaces all files before `wal.N`.
 //!
 //! A crash can damage only what the node wrote last. Recovery removes such damage, and fails at any other.
 

@@ -1,8 +1,6 @@
 //! Tests of a single log file: truncation and corruption at every byte, and opening real directories.
 //!
-//! A *batch* is a group of records that is written and synced together; the file's header is batch 1. A *torn write* is
-//! a batch that a crash left incomplete. A *disk id* is the random id of a data directory. `Opened::notes` holds the
-//! messages that startup prints for the operator.
+//! `Opened::notes` holds the messages that startup prints for the operator.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Cursor, Seek, SeekFrom, Write};

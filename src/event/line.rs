@@ -7,8 +7,6 @@
 //!
 //! The parts before the text are the *columns*. An [`Event`] has them as fields, except for the topic. Its field `kind`
 //! is an [`EventKind`], which determines the topic and the text according to the `event_kinds!` table below.
-//!
-//! Each parser takes the unread input as `&mut &str`, and *consumes* what it recognizes by advancing past it.
 
 use std::fmt::{self, Write};
 use std::str::FromStr;

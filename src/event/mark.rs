@@ -1,4 +1,4 @@
-//! The mark at the end of a log line, such as `#14qztk`. It shows that the line is intact, which process printed it,
+//! The *mark* at the end of a log line, such as `#14qztk`. It shows that the line is intact, which process printed it,
 //! and its position in that process's output. A node adds marks with a [`Marker`], and `verify` checks them.
 //!
 //! `14` is the line number since startup. The letters are a base-24 number, the sum of two checksums:

@@ -67,8 +67,8 @@ pub struct Event {
 pub enum Source {
     /// The leader's own no-op entry at the start of its term.
     NewLeader,
-    /// The leader's entry that registers the *disk* (the random id of the data directory) of a node that connected
-    /// during its term. The cluster then notices if that node loses its data.
+    /// The leader's entry that registers the disk of a node that connected during its term. The cluster then notices if
+    /// that node loses its data.
     RegisterDisks,
     Client,
     Leader(NodeId),

@@ -59,8 +59,8 @@ pub fn of_kind(kind: &EventKind) -> Option<&'static str> {
     }
 }
 
-/// Appends `line`, the printed form of `event`, in colour and with a newline. Its [`Mark`], the checksum tag at its end
-/// such as `#14qztk`, is dimmed.
+/// Appends `line`, the printed form of `event`, in colour and with a newline. Its [`Mark`], such as `#14qztk`, is
+/// dimmed.
 ///
 /// Colour codes surround the text and never interrupt it, so `grep 't2  LEADER'` works on saved output.
 pub fn push_line(out: &mut String, event: &Event, line: &str) {

@@ -42,8 +42,8 @@ pub enum Reason {
     /// `its log ends at 3@1, but 5@2 is committed`. The voter has lost the committed entry `missing`, and the
     /// candidate's log is less up to date than that entry.
     LacksCommittedEntry { candidate_last: EntryId, missing: EntryId },
-    /// `this node's disk is not the one that the log names`. A *disk* is a node's data directory. The log records its
-    /// id, so that a loss of data is noticed. A node with a new disk must be *readmitted* by a log entry.
+    /// `this node's disk is not the one that the log names`. A node with a new disk must be readmitted
+    /// (`trust/mod.rs`).
     ///
     /// Here, the node's own log records another disk id for the node, or the node's readmission is still pending.
     OtherDisk,

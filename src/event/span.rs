@@ -4,8 +4,6 @@
 //! 2@1 "SET 5"                                               the entry with index 2 and term 1
 //! 102@3..165@3 64 entries "first" … "last" sum=1f3c09aa     a range, and the log's checksum up to its end
 //! ```
-//!
-//! Each parser takes the unread input as `text: &mut &str`, and *consumes* what it recognizes by advancing past it.
 
 use std::fmt;
 use std::sync::Arc;

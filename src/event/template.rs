@@ -54,8 +54,7 @@ pub(super) fn consume_value<T: TemplateField + PartialEq>(text: &mut &str, expec
 /// leader         a field                        leader.write_to(f)?
 /// ```
 ///
-/// A *column* is the node, term or role that every log line shows before its text. `columns` is a struct with these
-/// three values, or `()` if the template refers to none.
+/// `columns` is a struct with the line's node, term and role, or `()` if the template refers to none.
 macro_rules! write_element {
     ($f:ident, $columns:tt, $text:literal) => {
         $f.write_str($text)?

@@ -1,10 +1,10 @@
-//! Formats the log lines that a node prints, including their colours and marks (the checksum tags at their ends).
+//! Formats the log lines that a node prints, including their colours and marks.
 //!
 //! ```text
 //! 12:00:07.416 node_1 t1  LEADER    COMMIT     2@1 "SET 5" #14qztk
 //! ```
 //!
-//! This line has five *columns* (time, node, term, role, and the *topic* COMMIT), then its text, and then its mark.
+//! This line has five columns (time, node, term, role, and the *topic* COMMIT), then its text, and then its mark.
 
 use std::fmt::Write;
 

@@ -11,7 +11,7 @@
 //!
 //! - [`server`]: accepts connections, and passes each request to the service
 //! - `reader`: reads a request from a connection
-//! - `head`: parses the *head* of a request, which is the request line and the headers
+//! - `head`: parses the request line and the headers
 //! - `response`: encodes a response
 //! - [`cross_site`]: rejects requests that another site's web page makes through a browser
 //! - [`xml_rpc`]: encodes and decodes XML-RPC bodies

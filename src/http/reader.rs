@@ -1,5 +1,5 @@
-//! Reads HTTP requests from a connection, for `server.rs`. It finds the end of each *head* (the request line and the
-//! headers) and of each body, and enforces the size and time limits.
+//! Reads HTTP requests from a connection, for `server.rs`. It finds the end of each head and of each body, and enforces
+//! the size and time limits.
 //!
 //! Either the head states the length of the body, or the body is *chunked* (RFC 9112 §7.1):
 //!

@@ -1,11 +1,10 @@
 //! Accepts HTTP connections, and serves each one on its own thread.
 //!
-//! For each request, the server reads the *head* (the request line and the headers), and asks the [`Service`] to
-//! `admit` the request. It then reads the body, and sends the service's `answer`. If the server itself rejects a
-//! request, the service's `error_response` builds the error response.
+//! For each request, the server reads the head, and asks the [`Service`] to `admit` the request. It then reads the
+//! body, and sends the service's `answer`. If the server itself rejects a request, the service's `error_response`
+//! builds the error response.
 //!
-//! Each connection holds a `Slot`, one of a fixed number of places. While the connection is marked idle, it may be
-//! *evicted*: closed, so that a new connection can take its slot.
+//! Each connection holds a `Slot`. While the connection is marked idle, it may be evicted (`wire/slots.rs`).
 
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};

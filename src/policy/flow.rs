@@ -1,7 +1,7 @@
 //! Limits how much a node does at once: the size of a message, the data in flight to each follower, and the number of
 //! entries that it applies.
 //!
-//! The leader keeps one [`Flow`] per follower (`raft/progress.rs`). A message is *in flight* until the follower has
+//! The leader keeps one [`Flow`] per follower (`raft/progress.rs`). A message is in flight until the follower has
 //! acknowledged it. A *batch* is the entries in one AppendEntries.
 
 use std::collections::VecDeque;
@@ -11,17 +11,16 @@ use crate::types::{Entry, Index};
 
 /// The batch size limit never shrinks below this.
 const MIN_BATCH_BYTES: usize = 16 * 1024;
-/// The maximum size of the entries in a *probe*, an AppendEntries that tests where the two logs match. If the next
-/// batch is larger, the probe is sent empty. The follower may reject a probe, which wastes its entries, and a large
-/// message could make an unreliable connection fail.
+/// The maximum size of the entries in a probe (`raft/progress.rs`). If the next batch is larger, the probe is sent
+/// empty. The follower may reject a probe, which wastes its entries, and a large message could make an unreliable
+/// connection fail.
 const MAX_PROBE_BYTES: usize = MIN_BATCH_BYTES;
 /// The limit on the number of messages in flight to one follower.
 const MAX_INFLIGHT_MESSAGES: usize = 64;
 /// The limit on their total size, in full batches: 4 MiB normally, and less once the batch size limit has shrunk.
 const MAX_INFLIGHT_BATCHES: usize = 8;
 
-/// The maximum number of committed entries to apply per *step*, one call of `Raft::step`. Applying this many takes a
-/// few milliseconds.
+/// The maximum number of committed entries to apply per step. Applying this many takes a few milliseconds.
 const MAX_APPLIED_PER_STEP: u64 = 10_000;
 
 /// Four fixed limits for replicating and applying entries. Tests lower them, so that even a few entries need many

@@ -2,8 +2,6 @@
 //!
 //! The raft loop (`node/raft_loop/compaction.rs`) asks `snapshot_due`, starts a new log file with `opening_records`,
 //! and writes the snapshot. `on_snapshot_created` then discards the entries from memory.
-//!
-//! The log's *base* is the last entry that the snapshot covers. A *record* is one item in a log file.
 
 use super::state::{Raft, State};
 use crate::event::EventKind;

@@ -21,8 +21,8 @@ use crate::types::{Command, DiskId, EntryId, NodeId, Role};
 impl Raft {
     /// `last_log` is lastLogIndex and lastLogTerm.
     ///
-    /// Extension (`trust.rs`): a node that has lost its data may vote again only once the cluster has accepted its new
-    /// data directory, its *disk*. If the candidate knows that this has happened, `disk` is the id of that directory.
+    /// Extension (`trust.rs`): a node that has lost its data may vote again only once it is readmitted. If the
+    /// candidate knows that this has happened, `disk` is the id of the node's new disk.
     pub(super) fn on_request_vote(&mut self, candidate: NodeId, last_log: EntryId, disk: Option<DiskId>) {
         // 1. "Reply false if term < currentTerm": `check_term` below has done this.
 

@@ -1,6 +1,6 @@
 //! Figure 2's "volatile state on leaders", and the client requests that are pending on the leader.
 //!
-//! A `Token` identifies a client request. A *step* is one call of `Raft::step`.
+//! A `Token` identifies a client request.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,13 +1,13 @@
 //! The replicated log in memory. It also tracks which entries are on disk.
 //!
-//! `Log` does no I/O. `append` and `truncate` return a *record*, which the caller must write to disk. A *batch* is a
-//! numbered group of records that are synced together, and an entry is *durable* once its batch is synced.
+//! `Log` does no I/O. `append` and `truncate` return a record, which the caller must write to disk. An entry is
+//! *durable* once its batch of records is synced.
 //!
 //! Two things here are not in the Raft paper:
 //!
 //! - The *running checksum* of an entry covers the whole log up to and including that entry. Nodes compare logs by it.
-//! - A *registration* is an entry that stores the random id of a node's data directory. [`crate::trust`] uses these ids
-//!   to detect a node that has lost its data.
+//! - A registration is an entry that stores a node's disk id. [`crate::trust`] uses these ids to detect a node that has
+//!   lost its data.
 
 use std::collections::VecDeque;
 

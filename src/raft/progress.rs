@@ -19,9 +19,8 @@
 //!
 //! A follower in Pipeline also goes to Probe or Snapshot if a new snapshot replaces entries that it still lacks.
 //!
-//! A *probe* is an AppendEntries that tests whether the logs match. The *round* is a counter that each AppendEntries
-//! carries and each reply echoes, so that the leader can tell new replies from old ones. `Limits` bounds the size
-//! and number of the messages in flight. The log's *base* is the last entry in the snapshot.
+//! A *probe* is an AppendEntries that tests whether the logs match. The round (`reads.rs`) lets the leader tell new
+//! replies from old ones. `Limits` bounds the size and number of the messages in flight.
 
 use std::time::Duration;
 

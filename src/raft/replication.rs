@@ -5,12 +5,11 @@
 //!
 //! "Extension" marks what is not in the paper. On a first reading, you can skip each of these.
 //!
-//! The *raft loop* calls `Raft::step` with new inputs, and carries out the I/O that it asks for. The functions here
-//! only queue that work in `self.output`: *records* to write to disk, messages, and lines to print (`report…`). A
-//! message from `send` leaves only after the records are on disk.
+//! The functions here do no I/O. They only queue work in `self.output`: records to write to disk, messages, and lines
+//! to print (`report…`). A message from `send` leaves only after the records are on disk.
 //!
-//! Extension (`reads.rs`): each AppendEntries carries a counter of the leader, the *round*, and the reply repeats it.
-//! This tells the leader how recent a reply is.
+//! Extension (`reads.rs`): each AppendEntries carries the leader's round, and the reply repeats it. This tells the
+//! leader how recent a reply is.
 
 use super::progress::SendOptions;
 use super::ready::{AppendEntries, Committed, Refusal};

@@ -1,8 +1,7 @@
 //! Builds the lines that the algorithm prints. Nothing in this file affects a decision.
 //!
 //! An `Event` is one line, such as APPEND for a new entry or COMMIT for a committed one. A `Reason` is an explanation
-//! in a line, and a `Span` is a range of entries as a line shows it. "The log" is always the replicated log, and a
-//! *step* is one call of `Raft::step`.
+//! in a line, and a `Span` is a range of entries as a line shows it. "The log" is always the replicated log.
 
 use std::time::Duration;
 

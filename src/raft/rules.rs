@@ -98,9 +98,8 @@ pub trait Rules: TrustRules {
         votes >= majority(cluster_size)
     }
 
-    /// Extension (`pre_vote.rs`): before it starts an election, a node asks for *pre-votes*, to learn whether it could
-    /// win. Returns true if a follower must deny its pre-vote, because its leader seems alive. `silence` is the time
-    /// since it last heard from that leader.
+    /// Extension (`pre_vote.rs`): returns true if a follower must deny its pre-vote, because its leader seems alive.
+    /// `silence` is the time since it last heard from that leader.
     ///
     /// RequestVote needs no such rule: with pre-vote on, it is sent only after a majority has agreed to an election.
     fn is_leader_alive(&self, silence: Duration, heartbeat_interval: Duration) -> bool {
@@ -171,8 +170,8 @@ pub trait Rules: TrustRules {
 
     // Reads (`reads.rs`, thesis §6.4).
 
-    /// Before a leader serves a read, it checks that it is still the leader. It sends a *round* of AppendEntries, one
-    /// to each follower. The rounds are numbered, and each reply repeats the number.
+    /// Before a leader serves a read, it checks that it is still the leader. It sends a round of AppendEntries
+    /// (`reads.rs`).
     ///
     /// Returns the round that a new read must wait for. The current one began before the read, and so proves nothing.
     fn read_round(&self, current_round: u64) -> u64 {

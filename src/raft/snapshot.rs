@@ -1,7 +1,7 @@
 //! The InstallSnapshot RPC (§7, Figure 13).
 //!
-//! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The *raft loop*, which calls it, reads and
-//! writes the files. The leader sends one chunk at a time, and resends a lost one with a heartbeat.
+//! The algorithm handles only a snapshot's metadata ([`SnapshotMeta`]). The raft loop reads and writes the files. The
+//! leader sends one chunk at a time, and resends a lost one with a heartbeat.
 //!
 //! On the follower, `on_install_snapshot` passes each chunk to the raft loop, which reports back in a later step:
 //!
@@ -21,8 +21,8 @@ use crate::event::EventKind;
 use crate::types::message::{Body, SendChunk, StoreChunk};
 use crate::types::{EntryId, Identity, NodeId, SnapshotMeta};
 
-/// A reply to an AppendEntries repeats the request's *round*, a counter of the leader (`reads.rs`). An InstallSnapshot
-/// has no round, so such a reply to it carries this value.
+/// A reply to an AppendEntries repeats the request's round (`reads.rs`). An InstallSnapshot has no round, so such a
+/// reply to it carries this value.
 const NO_ROUND: u64 = 0;
 
 // The leader sends the chunks.
@@ -218,7 +218,7 @@ impl Raft {
         if is_match {
             self.send_matched(leader, meta.last.index, NO_ROUND);
         } else if meta.last.index < self.log.base().index {
-            // This node's own snapshot ends later, at the log's *base*. It has no checksum to compare before that.
+            // This node's own snapshot ends later, at the log's base. It has no checksum to compare before that.
             self.request_entries_after_snapshot(leader, meta.last, NO_ROUND);
         } else {
             self.refuse_entry(leader, meta.last);

@@ -1,10 +1,7 @@
 //! The state of a node (Figure 2), and the only methods that change its term, vote, commit index and role.
 //!
-//! The *raft loop* (`node/raft_loop/`) calls `Raft::step` with new inputs, and each call is a *step*. A step does no
-//! I/O. It collects results in `output`: messages to send, *records* to write to disk, and *lines* to print, such as
-//! START, APPEND or COMMIT. The `report…` methods add the lines.
-//!
-//! The log's *base* is the last entry that the snapshot covers, or zero.
+//! A step does no I/O. It collects results in `output`: messages to send, records to write to disk, and *lines* to
+//! print, such as START, APPEND or COMMIT. The `report…` methods add the lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -85,7 +82,7 @@ pub enum State {
     Follower {
         leader: Option<NodeId>,
     },
-    /// Extension (`pre_vote.rs`): the node asks for *pre-votes*, to learn whether it could win an election.
+    /// Extension (`pre_vote.rs`): the node asks for pre-votes.
     PreCandidate(Tally),
     Candidate(Tally),
     Leader(Leader),
@@ -152,7 +149,7 @@ pub struct Config {
     pub id: NodeId,
     /// The cluster is `node_1` … `node_<size>`.
     pub size: u64,
-    /// The random id of this node's *disk*, that is, its data directory.
+    /// The random id of this node's disk.
     pub disk: DiskId,
     /// True if the data directory was created at this startup.
     pub new_disk: bool,

@@ -1,9 +1,9 @@
-//! Serves `local` reads, which a node answers in any role and without a majority.
+//! Serves *local reads*, which a node answers from its own copy of the data, in any role and without a majority.
 //!
 //! A local read should not go back in time when the node restarts. For example, a node has a snapshot up to index 100,
-//! and has noted on disk that 120 is committed. After a restart, its commit index and its *store* (the state machine)
-//! stay at 100 until a leader sends the commit index. Meanwhile, local reads use a copy of the store, to which entries
-//! 101 to 120 are applied. The store itself advances only with the commit index, so nothing else is affected.
+//! and has noted on disk that 120 is committed. After a restart, its commit index and its store stay at 100 until a
+//! leader sends the commit index. Meanwhile, local reads use a copy of the store, to which entries 101 to 120 are
+//! applied. The store itself advances only with the commit index, so nothing else is affected.
 
 use std::time::Duration;
 

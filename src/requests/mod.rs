@@ -4,9 +4,8 @@
 //! [`Requests::submit`] gives a request a number, its `Token`, and turns it into an input for the Raft algorithm. The
 //! request is then *pending*, until the algorithm returns a result with that token:
 //!
-//! - A write is answered once it is committed and applied. It may belong to a *session*, a numbered sequence of one
-//!   client's writes, which lets the state machine detect retries.
-//! - A `readmit` is a write that accepts a node again after it has lost its data directory (its *disk*).
+//! - A write is answered once it is committed and applied. It may belong to a session (`store/sessions.rs`).
+//! - A `readmit` is a write that accepts a node's new disk (`trust/mod.rs`).
 //! - A linearizable read is answered after a majority has confirmed that this node was still the leader when the read
 //!   arrived (thesis §6.4).
 //!

@@ -41,7 +41,7 @@ pub struct Metrics {
 
 /// Returns the response to `status`.
 pub fn status(raft: &Raft, store: &KvStore, metrics: &Metrics) -> NodeStatus {
-    // The *hello* is the line with which a node introduces itself to its peers. It has its id and the cluster size.
+    // The hello has this node's id and the cluster size.
     let hello = raft.hello();
     let last = raft.log().last();
     // The last entry that the snapshot covers.
@@ -91,8 +91,7 @@ pub fn session(last_applied: Index, nonce: u64) -> Answer {
     Answer::Session(ClientId { born: last_applied, nonce })
 }
 
-/// Answers a read, such as `log` or `get`. A long result is split into *pages*, which the client requests one by one. A page
-/// has a line for each item, and a last line that says where the next page starts.
+/// Answers a read, such as `log` or `get`. A long result is split into pages (`wire/client.rs`).
 ///
 /// `since_contact` is the time since the last contact with a leader or, on a leader, with a majority.
 pub fn page(request: &Request, store: &KvStore, since_contact: Option<Duration>) -> Lines {

@@ -79,8 +79,8 @@ pub struct Settings {
     pub color: Color,
     /// Allows clients to inject faults (`wire::fault`).
     pub faults: bool,
-    /// Whether each line on standard output ends with a *mark*, such as `#14qztk`. A mark holds the line's number and
-    /// checksum, with which `client verify` detects edited or missing lines in saved output.
+    /// Whether each line on standard output ends with a mark, such as `#14qztk`. With the marks, `client verify`
+    /// detects edited or missing lines in saved output.
     pub marks: bool,
     /// Where to keep the log output, with one subdirectory per run.
     pub runs_dir: Option<PathBuf>,

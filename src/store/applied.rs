@@ -1,8 +1,4 @@
 //! The result of applying an entry to the state machine.
-//!
-//! A client numbers the requests of its *session*, so that the store can recognize a retry. The store caches the last
-//! [`MAX_CACHED_RESULTS`] results of each session. If there are too many sessions, it *evicts* (drops) the least
-//! recently used one.
 
 use std::fmt;
 

@@ -1,5 +1,5 @@
-//! Rebuilds the state machine (a [`KvStore`]) from a snapshot. `snapshot.rs` parses each line into an *item*, such as a
-//! key or a string, and passes it to [`StoreBuilder`].
+//! Rebuilds the state machine (a [`KvStore`]) from a snapshot. `snapshot.rs` parses each line into an item, and passes
+//! it to [`StoreBuilder`].
 //!
 //! Every item is validated, and rejected with a message if no sequence of entries could have produced it. The limits on
 //! the number of keys and on total memory are not checked, because data from old releases may exceed them.
@@ -28,7 +28,7 @@ pub struct StoreBuilder {
 
 impl StoreBuilder {
     /// Starts with an empty store whose last applied entry is `last`. All client sessions last used at or before the
-    /// index `evicted_through` have been *evicted*: dropped to make room for others.
+    /// index `evicted_through` have been evicted.
     pub fn new(last: EntryId, evicted_through: Index) -> Result<StoreBuilder, String> {
         if evicted_through > last.index {
             return Err(format!("sessions used at {evicted_through} are evicted, but the last entry is {last}"));
@@ -44,7 +44,7 @@ impl StoreBuilder {
         self.store.identity.cluster = Some(cluster);
     }
 
-    /// Sets the data directory (the *disk*) that `node` must use.
+    /// Sets the disk that `node` must use.
     pub fn disk(&mut self, node: NodeId, disk: Disk) -> Result<(), String> {
         // If the disk replaces a lost one, `readmitted_by` is the entry that readmitted the node.
         if disk.was_readmitted() {

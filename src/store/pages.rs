@@ -1,8 +1,7 @@
-//! Reads of the state machine. A client gets a long result in *pages*, and each page says where the next one starts. A
-//! page is limited by its number of items, and by the size of its strings in the response (their *encoded bytes*).
+//! Reads of the state machine. A client gets a long result in pages (`wire/client.rs`). A page is limited by its number
+//! of items, and by the size of its strings in the response (their *encoded bytes*).
 //!
-//! The store maps keys to lists of strings. The list under [`LOG_KEY`], called the *string log*, holds the strings of
-//! `append` requests. It is stored separately in `KvStore::strings`, and can also be read by Raft log index.
+//! The string log is stored separately in `KvStore::strings`, and can also be read by Raft log index.
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -2,10 +2,10 @@
 //!
 //! # Exactly-once semantics
 //!
-//! A client numbers its requests 1, 2, 3 …, and a retry reuses the original number. The store applies only a session's
-//! next sequence number. For an earlier number it returns the cached result. It rejects a later number, because the
-//! preceding request is missing and may still arrive. The store caches the last [`MAX_CACHED_RESULTS`] results of each
-//! session, so a client may have that many requests in flight.
+//! In a *session*, a client numbers its requests 1, 2, 3 …, and a retry reuses the original number. The store applies
+//! only a session's next sequence number. For an earlier number it returns the cached result. It rejects a later
+//! number, because the preceding request is missing and may still arrive. The store caches the last
+//! [`MAX_CACHED_RESULTS`] results of each session, so a client may have that many requests in flight.
 //!
 //! A write rejected by a size limit still consumes its number. Once the client has been told that nothing was written,
 //! a delayed duplicate must not succeed.

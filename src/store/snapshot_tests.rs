@@ -1,6 +1,4 @@
 //! Tests of the snapshot format: round trips, and the rejection of damaged or impossible snapshots.
-//!
-//! A *session* numbers a client's requests, so that the store can recognize retries.
 
 use std::collections::BTreeMap;
 use std::io::BufReader;

@@ -1,7 +1,4 @@
 //! Tests of the state machine: writes, size limits, pagination and client sessions.
-//!
-//! A *session* numbers a client's requests, so that the store can recognize retries. The *string log* is the
-//! append-only list under the key `log`.
 
 use super::limits::*;
 use super::pages::{KeysPage, LogPage};

@@ -4,15 +4,16 @@
 //! that restarts with an empty disk has forgotten its votes and entries. If its peers still trusted it, it could vote
 //! twice in one term, or help a majority to lose committed entries (rethinkdb #5289).
 //!
-//! **Registration.** Each data directory (a *disk*) has a random id. A node presents this id in its *hello*, the
-//! handshake line of each connection. The ids are replicated through the log, like a configuration (thesis §4.1): the
-//! leader appends an entry that *registers* them (`Command::RegisterDisks`). The first such entry also gives the
-//! cluster an id. From then on, a node is trusted only with the disk last registered for it. Messages from an untrusted
-//! node change no persistent state, and are normally answered with a *refusal* that names the registered disk.
+//! **Registration.** Each disk has a random id, which the node presents in its hello (`types/identity.rs`). The ids are
+//! replicated through the log, like a configuration (thesis §4.1): the leader appends an entry that *registers* them
+//! (`Command::RegisterDisks`). The first such entry also gives the cluster an id. From then on, a node is *trusted*
+//! only with the disk last registered for it. Messages from an untrusted node change no persistent state, and are
+//! normally answered with a *refusal* that names the registered disk.
 //!
-//! **Readmission.** On an operator's request, the leader appends a *Readmit* entry, which registers a new disk in place
-//! of a lost one. It must be committed by a majority of the cluster without the affected node. The lost data then no
-//! longer matters: each node of that majority has all earlier entries, and no candidate that lacks the Readmit can win.
+//! **Readmission.** On an operator's request, the leader *readmits* a node: it appends a Readmit entry, which registers
+//! a new disk in place of a lost one. It must be committed by a majority of the cluster without the affected node. The
+//! lost data then no longer matters: each node of that majority has all earlier entries, and no candidate that lacks
+//! the Readmit can win.
 //!
 //! # Example
 //!

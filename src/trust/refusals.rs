@@ -1,7 +1,7 @@
 //! Whether this node may vote and serve reads with its own disk. `mod.rs` explains the terms.
 //!
 //! A node that has lost its disk can learn that in two ways. If its own log registers another disk, it neither votes
-//! nor serves reads. Otherwise it depends on its peers' *refusals*, which have two effects:
+//! nor serves reads. Otherwise it depends on its peers' refusals, which have two effects:
 //!
 //! - It does not vote, unless it has a cluster id. With one, it has committed entries, and judges by those.
 //! - It serves no reads. If there is a leader, only the leader's refusal has that effect.

@@ -14,7 +14,7 @@ pub const MAX_TEXT_BYTES: usize = 64 * 1024;
 pub const MAX_KEY_BYTES: usize = 256;
 /// The maximum number of strings in one [`KeyWrite`]. Together with the key, they must also fit in [`MAX_TEXT_BYTES`].
 pub const MAX_VALUES: usize = 1024;
-/// The key whose list is the *string log*, the strings that clients have appended. This list is append-only.
+/// The key of the string log (`store/mod.rs`). Its list is append-only.
 pub const LOG_KEY: &str = "log";
 
 /// The memory overhead of one string, in bytes: a pointer, the reference counts, and the allocator's overhead. Do not
@@ -39,8 +39,7 @@ pub struct Entry {
 pub enum Command {
     /// The first entry of a leader's term. Committing it also commits the entries of earlier terms (§5.4.2, §8).
     Noop,
-    /// Registers the *disks* of nodes, that is, the random ids of their data directories. This lets the
-    /// cluster detect a node that has lost its data.
+    /// Registers the disks of nodes. This lets the cluster detect a node that has lost its data.
     ///
     /// It is otherwise a no-op. A leader appends it in place of `Noop`, or later in its term when an unregistered node
     /// connects.

@@ -1,6 +1,6 @@
 //! Formats and parses ids and checksums. The format is the same on the network, on disk and in a node's output.
 //!
-//! Each value is one *word*, a piece of text without spaces, such as `5@2` or `node_1`.
+//! Each value is one word (`text/token.rs`), such as `5@2` or `node_1`.
 
 use super::ids::{ClientId, ClusterId, DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId};
 use super::role::Role;

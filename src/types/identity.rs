@@ -1,9 +1,8 @@
 //! The cluster id and the disk id of each node, which together detect a node with lost or foreign data.
 //!
-//! A *disk* is a data directory, identified by a random id. A log entry ([`Command::RegisterDisks`]) *registers* each
-//! node's disk, so the ids are replicated like a cluster configuration (thesis §4.1). A node that returns with a
-//! different disk is not trusted until another entry *readmits* it. Nodes announce their disks in a handshake, the
-//! [`Hello`].
+//! A *disk* is a data directory, identified by a random *disk id*. A log entry ([`Command::RegisterDisks`]) registers
+//! each node's disk, as `trust/mod.rs` explains. A node's *identity* is its record of the cluster id and of the
+//! registered disks. Nodes announce their disks in a *hello*, the first line on each connection between them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Identifiers for terms, log entries, nodes, data directories (*disks*), clusters and client sessions.
+//! Identifiers for terms, log entries, nodes, disks, clusters and client sessions.
 //!
 //! A § refers to the Raft paper, and "thesis" to Ongaro's dissertation.
 

@@ -3,8 +3,7 @@
 //! A request and its reply are separate one-way messages, so a reply repeats the parts of the request that its receiver
 //! needs. The paper's `candidateId` and `leaderId` are not fields: the sender is known from the connection.
 //!
-//! Some extensions deal with lost data. Each data directory has a random id, its [`DiskId`], which the log records. A
-//! node that returns with a different disk id is ignored until a log entry *readmits* it with that id.
+//! Some extensions deal with lost data, which a new [`DiskId`] reveals (`trust/mod.rs`).
 //!
 //! An [`EntryId`] is the index and the term of an entry, so it stands for two of the paper's arguments.
 

@@ -7,7 +7,7 @@
 //! - `role.rs`: follower, candidate, leader.
 //! - `message.rs`: the RPCs.
 //! - `record.rs`: the persistent state, and the records that store it on disk.
-//! - `identity.rs`: the ids of the nodes' data directories (*disks*), which reveal a node that has lost its data.
+//! - `identity.rs`: the ids of the nodes' disks, which reveal a node that has lost its data.
 //! - `checksum.rs`: the running checksum of a log.
 //! - `field.rs`: ids and checksums as text.
 

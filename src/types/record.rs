@@ -16,7 +16,7 @@ pub enum Record {
     Entry(Entry),
     /// Removes the entries from index `from` onward, because they conflict with the leader's (§5.3).
     Truncate { from: Index },
-    /// Replaces the *identity*: the cluster id, and the id of each node's data directory.
+    /// Replaces the identity.
     Identity(Identity),
     /// The first record of a new WAL file. The file continues the Raft log after entry `id`, and `checksum` covers
     /// all entries up to that one.

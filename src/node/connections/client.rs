@@ -264,9 +264,9 @@ impl<'a> Client<'a> {
         !delays_others
     }
 
-    /// Makes the client a *watcher*: streams the node's printed lines until it disconnects or falls too far behind.
+    /// Makes the client a watcher: streams the node's printed lines until it disconnects or falls too far behind.
     ///
-    /// `with_history` starts with recent lines. `with_marks` keeps the checksum tag (the mark) at the end of each line.
+    /// `with_history` starts with recent lines. `with_marks` keeps the mark at the end of each line.
     fn watch(&mut self, with_history: bool, with_marks: bool) -> io::Result<()> {
         self.pipelined_replies.wait_until_flushed()?;
 

@@ -1,5 +1,4 @@
-//! The thread that serves one inbound connection. A peer starts with a *hello*, the handshake line with its node ID and
-//! the ID of its disk (its data directory). Any other connection is from a client.
+//! The thread that serves one inbound connection. A peer starts with a hello. Any other connection is from a client.
 //!
 //! Peers are served here, once `handshake` has accepted their hello. Clients are served in `client`, and HTTP clients
 //! in `lab_client`.

@@ -1,5 +1,4 @@
-//! Accepts or refuses a peer's *hello*, the first line of its connection to this node. The hello has the peer's node
-//! ID, its cluster size and the ID of its disk (its data directory). `node/peers/handshake.rs` is the other side.
+//! Accepts or refuses a peer's hello. `node/peers/handshake.rs` is the other side.
 
 use std::net::SocketAddr;
 
@@ -83,7 +82,7 @@ pub fn accept(conn: &Connection, reader: &mut LineReader<DeadlineReader>) -> Res
     Ok(Some(hello))
 }
 
-/// Returns the *link* (this node's state for one peer) for the sender of `hello`, or the reason why it is not a peer.
+/// Returns the link for the sender of `hello`, or the reason why it is not a peer.
 fn find_link<'a>(node: &'a Shared, hello: &Hello) -> Result<&'a Link, String> {
     let own_id = node.id;
     let own_size = node.cluster.size();

@@ -1,8 +1,7 @@
 //! The listener thread, which accepts connections, enforces the connection limit and spawns a thread for each.
 //!
-//! Each client connection holds one of a limited number of *slots*. When all are taken, a new connection evicts the one
-//! that has been idle longest (`wire/slots.rs`). If none may be evicted, up to [`PEER_SLOTS`] more connections are
-//! accepted without a slot, but are served only if they come from a peer.
+//! Each client connection holds one of a limited number of slots (`wire/slots.rs`). If none may be evicted, up to
+//! [`PEER_SLOTS`] more connections are accepted without a slot, but are served only if they come from a peer.
 
 use std::io;
 use std::net::TcpListener;

@@ -1,5 +1,4 @@
-//! A semaphore that limits the number of *pages* in flight across all connections. A page is a potentially large reply
-//! to a read, such as a list of keys.
+//! A semaphore that limits the number of pages in flight across all connections.
 //!
 //! A client's connection thread acquires a permit before it requests a page. This bounds both the raft loop's work and
 //! the memory used by pages. A client that reads its page slowly loses its connection if others wait for a permit.

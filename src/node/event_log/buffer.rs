@@ -1,4 +1,4 @@
-//! The buffer of log output. Its readers are the file of the run, and the *watchers* (clients that stream the output).
+//! The buffer of log output. Its readers are the file of the run, and the watchers.
 //!
 //! The buffer retains all unread lines. It also retains the most recent lines as *history*, which a new watcher may
 //! request.

@@ -112,7 +112,7 @@ impl Network for Os {
         }
     }
 
-    /// Updates the *hello*, the line with which this node introduces itself to its peers.
+    /// Updates the hello.
     fn set_hello(&mut self, hello: Hello) {
         if let Some(id) = hello.cluster {
             self.node.cluster_id.get_or_init(|| id);

@@ -1,5 +1,5 @@
 //! The raft loop's three timers. Each is a thread that sleeps until a deadline, and then *ticks*: it adds an item to
-//! the loop's input queue, the inbox.
+//! the loop's inbox.
 //!
 //! - The election timer ticks once per deadline. `raft_loop/timers.rs` draws these deadlines at random.
 //! - The heartbeat timer ticks at a fixed interval while this node is the leader.

@@ -1,8 +1,8 @@
 //! Puts the inputs from a peer's inbound connections into the raft loop's inbox.
 //!
 //! Each connection has its own thread, which may still be reading when the peer has opened the next connection. The
-//! raft loop judges a peer by the *hello* (the handshake line) of its latest input. So a late input from a process that
-//! has been replaced would undo what the loop has learned from the new process, such as that it refuses this node.
+//! raft loop judges a peer by the hello of its latest input. So a late input from a process that has been replaced
+//! would undo what the loop has learned from the new process, such as that it refuses this node.
 
 use std::sync::Mutex;
 

@@ -1,7 +1,7 @@
 //! Opens a connection to a peer and performs the handshake, or describes why a connection failed.
 //!
-//! In the handshake, both nodes send a *hello*: a line with their node ID, cluster size, cluster ID and disk ID. The
-//! disk ID identifies a node's data directory. This node sends first, and the line that comes back is the *answer*.
+//! In the handshake, both nodes send a hello (`types/identity.rs`). This node sends first, and the line that comes back
+//! is the *answer*.
 //!
 //! The peer's sender thread calls this module. `node/connections/handshake.rs` is the other side.
 

@@ -12,7 +12,7 @@ pub enum OutboxItem {
     Send(Outgoing),
     /// The rest of a message that the raft loop has partly written itself.
     UnwrittenBytes(Vec<u8>),
-    /// This node's *hello*, its handshake line, has changed and must be sent again.
+    /// This node's hello has changed and must be sent again.
     HelloChanged,
     /// This connection has been closed, normally by the peer.
     Closed(Arc<TcpStream>),
@@ -28,8 +28,8 @@ pub enum OutboxItem {
 /// A message that waits to be sent.
 pub struct Outgoing {
     pub payload: Payload,
-    /// A node that has lost its data is ignored until a log entry *readmits* it. This is the latest such entry for this
-    /// node, or zero. If another one follows before the message is sent, `send_loop` may have to drop the message.
+    /// The latest entry that readmits this node, or zero. If another one follows before the message is sent,
+    /// `send_loop` may have to drop the message.
     pub readmission: EntryId,
 }
 

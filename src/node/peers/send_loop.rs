@@ -1,5 +1,5 @@
-//! The inner loop of a peer's sender thread (see `sender`). It takes messages from the peer's *outbox*, the queue that
-//! the raft loop fills, and writes them to one connection until that connection ends.
+//! The inner loop of a peer's sender thread (see `sender`). It takes messages from the peer's outbox and writes them to
+//! one connection until that connection ends.
 //!
 //! A message passes three stages: the injected faults, which may drop or delay it; the *batch*, a buffer of encoded
 //! messages; and the socket. The loop abandons the connection if a write fails, if the peer has left a request
@@ -168,9 +168,9 @@ impl SendLoop<'_> {
 // The batch and the socket.
 impl SendLoop<'_> {
     fn add_to_batch(&mut self, outgoing: Outgoing) {
-        // A node that has lost its data is ignored until a log entry *readmits* it. It then names that entry in a new
-        // hello, and the peer trusts all that follows. That hello can overtake a message, during a reconnect or a
-        // fault. Drop such a message: it may be a vote that this node granted with an empty log.
+        // A readmitted node names its Readmit entry in a new hello, and the peer trusts all that follows. That hello
+        // can overtake a message, during a reconnect or a fault. Drop such a message: it may be a vote that this node
+        // granted with an empty log.
         if outgoing.readmission < self.announced_readmission {
             return;
         }

@@ -1,7 +1,7 @@
 //! Extension: handles an AppendEntries that starts inside the follower's snapshot.
 //!
 //! A follower compares each request with its own log (`divergence.rs`), but its snapshot has replaced the start of that
-//! log. Of that part, it knows only the last entry's id (the *base*), and the checksum of the log up to there.
+//! log. Of that part, it knows only the base, and the checksum of the log up to there.
 //!
 //! Suppose that the base has index 9. A request with the entries 8 to 11 includes it, so the follower skips 8 and 9,
 //! and compares from there. A request with the entries 3 and 4 cannot be compared, and starts this exchange:

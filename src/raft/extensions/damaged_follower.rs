@@ -11,9 +11,8 @@ impl Raft {
     /// Returns true if the leader should act on a rejected AppendEntries, whose previous entry was `prev`.
     ///
     /// If the follower has already acknowledged `prev`, the rejection may be a delayed message from before that
-    /// acknowledgement. To find out, the leader increments its *round*, a number that each AppendEntries carries and
-    /// each reply echoes, and repeats the request. A rejection with the new round is newer than the acknowledgement,
-    /// and so proves that the entry is lost.
+    /// acknowledgement. To find out, the leader increments its round (`reads.rs`), and repeats the request. A rejection
+    /// with the new round is newer than the acknowledgement, and so proves that the entry is lost.
     ///
     /// `round` is the round of the rejection. `acknowledged_round` was the leader's round when the acknowledgement
     /// arrived.

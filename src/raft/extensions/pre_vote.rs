@@ -1,7 +1,7 @@
 //! Extension: pre-vote and check-quorum (thesis §9.6, §6.2). The Raft paper does not have them.
 //!
 //! In the paper, a disconnected node keeps incrementing its term, and deposes a healthy leader when it reconnects. With
-//! pre-vote, a node increments its term only if a majority would vote for it. With check-quorum, a leader that cannot
+//! *pre-vote*, a node increments its term only if a majority would vote for it. With check-quorum, a leader that cannot
 //! reach a majority steps down.
 //!
 //! One setting enables both, because either alone can stall the cluster if only some links fail. Without pre-vote, a

@@ -1,9 +1,8 @@
 //! Extension: remembers the last committed entry across restarts. In the Raft paper, the commit index is only volatile.
 //!
-//! `commit_index` is volatile here too: after a restart, it starts at the last entry of the snapshot, the log's *base*.
-//! In addition, a node saves its last committed entry in the file `committed`. After a restart, it uses that entry to
-//! refuse a diverged log (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to serve
-//! *local reads*. These are reads that any node answers from its own state, without contacting the leader.
+//! `commit_index` is volatile here too: after a restart, it starts at the log's base. In addition, a node saves its
+//! last committed entry in the file `committed`. After a restart, it uses that entry to refuse a diverged log
+//! (`divergence.rs`), to notice that its disk has lost data (`missing_entry.rs`), and to serve local reads.
 //!
 //! `saved_commit` is `UpTo(index)` if the log is known to be committed up to that index, `Missing` if the log lacks the
 //! saved entry, and `Unknown` if neither is known, for example without a usable file.

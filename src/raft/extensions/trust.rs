@@ -3,13 +3,10 @@
 //! Such a node has forgotten its votes and entries, so it could vote twice in a term, or help to elect a leader that
 //! lacks a committed entry.
 //!
-//! Each data directory (*disk*) therefore has a random id, which the node sends in its handshake line (`Hello`). The
-//! leader *registers* these ids in log entries. From then on, a node is *trusted* only with its registered disk, and is
-//! ignored otherwise. An operator can *readmit* it, which registers its new disk. [`crate::trust`] decides whom to
-//! trust, and this file applies those decisions to the algorithm.
+//! Each disk therefore has a random id, and a node is trusted only with the disk that the log registers for it.
+//! [`crate::trust`] decides whom to trust, and this file applies those decisions to the algorithm.
 //!
-//! An `Identity` is the cluster's id and the registered disks. `log.registrations()` is the entries that register or
-//! readmit, committed or not. A *step* is one call of `Raft::step`.
+//! `log.registrations()` is the entries that register or readmit, committed or not.
 
 use crate::event::{EventKind, Reason, Source};
 use crate::raft::ready::Refusal;
@@ -87,7 +84,7 @@ impl Raft {
 }
 
 // This node has lost its disk: it neither votes nor leads. It learns of the loss from its own log, or from a peer's
-// *refusal*. `trust/refusals.rs` keeps the refusals, and decides whether they count.
+// refusal. `trust/refusals.rs` keeps the refusals, and decides whether they count.
 impl Raft {
     /// Handles a peer's `Refused`: the peer refuses this node, and expects it to have `disk`.
     pub(in crate::raft) fn on_refused(&mut self, from: NodeId, disk: DiskId) {

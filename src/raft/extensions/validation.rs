@@ -97,7 +97,7 @@ impl Raft {
     }
 
     /// Fails if `body` replies to an AppendEntries that this leader cannot have sent, because its index or its round is
-    /// too high. The round is a counter that each AppendEntries carries, and that the reply echoes.
+    /// too high.
     pub(in crate::raft) fn validate_reply(&self, from: NodeId, body: &Body) -> Result<(), String> {
         let State::Leader(leader) = &self.state else { return Ok(()) };
 

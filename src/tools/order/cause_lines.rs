@@ -1,8 +1,8 @@
 //! Finds the log line that reports a given [`Cause`], such as "node_1 is the leader of term 2". merge.rs uses this to
 //! put that line before its *effects*, the lines that depend on it.
 //!
-//! A *stream* is the sequence of one node's lines. Several lines may report the same cause. A cause that is about
-//! entries of the replicated log is then looked up by entry index, and any other cause by time.
+//! Several lines may report the same cause. A cause that is about entries of the replicated log is then looked up by
+//! entry index, and any other cause by time.
 
 use std::collections::BTreeMap;
 

@@ -44,8 +44,8 @@ const DAY_BEFORE: u32 = 0;
 const SAME_DAY: u32 = 1;
 const DAY_AFTER: u32 = 2;
 
-/// Returns the day on which each *stream* (the lines of one node) starts, given the times of its first and last line.
-/// It picks the day that puts a stream closest to the longest stream. The earliest day is day 0.
+/// Returns the day on which each stream starts, given the times of its first and last line. It picks the day that puts
+/// a stream closest to the longest stream. The earliest day is day 0.
 ///
 /// For example, the longest stream lasts from 22:00 to 23:50, and another from 00:10 to 00:20. The first then starts on
 /// day 0, and the second on day 1.

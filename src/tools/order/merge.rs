@@ -1,8 +1,7 @@
 //! Merges the log lines of several nodes by time, keeping each cause before its effects. `order::sort` calls it.
 //!
-//! A *stream* is the sequence of one node's lines. To *merge* a line is to append it to the result. Each step takes the
-//! earliest of the streams' next lines. If that line has a cause in another stream, that stream is first merged up to
-//! the cause. For example:
+//! To *merge* a line is to append it to the result. Each step takes the earliest of the streams' next lines. If that
+//! line has a cause in another stream, that stream is first merged up to the cause. For example:
 //!
 //! ```text
 //! node_1, the leader                 node_2

@@ -25,7 +25,7 @@ pub use days::{DAY, time_after};
 /// Sorts the lines of several nodes by time, keeping each cause before its effects. The lines of one node keep their
 /// order. `event_of` returns the parsed form of a line. If it returns `None` for any line, nothing is sorted.
 pub fn sort<T>(lines: &mut [T], event_of: impl Fn(&T) -> Option<&Event>) {
-    // Split the lines into one *stream* (sequence of events) per node.
+    // Split the lines into one stream per node.
     let mut events_by_node: BTreeMap<NodeId, Vec<&Event>> = BTreeMap::new();
     for line in lines.iter() {
         let Some(event) = event_of(line) else { return };

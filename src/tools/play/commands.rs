@@ -1,4 +1,4 @@
-//! Executes the instructions of a *story*, a script with one command per line, on the simulated cluster.
+//! Executes the instructions of a story on the simulated cluster.
 //!
 //! For example, `timer 1` fires a timer of node_1, `deliver 1->2` delivers the messages on the one-way link from node_1
 //! to node_2, and `crash 2` stops node_2. An error is a message for the author of the story.

@@ -1,5 +1,5 @@
-//! Finds the Raft entries that hold the strings written by a *story*, a script that drives a cluster. Assertions such
-//! as `see COMMIT "SET 5"` need this mapping.
+//! Finds the Raft entries that hold the strings written by a story. Assertions such as `see COMMIT "SET 5"` need this
+//! mapping.
 //!
 //! The entry ids come from the nodes' log output. The line `APPEND 2@1 "SET 5" from client` shows that this string is
 //! in the entry with index 2 and term 1.

@@ -1,7 +1,7 @@
-//! Goals and scoring, which turn a *story* (a script that drives a simulated cluster) into a puzzle.
+//! Goals and scoring, which turn a story into a puzzle.
 //!
-//! A goal has the form `goal [MIN_MOVES] CLAIM`. The *claim* starts with `see`, and asserts that the output has a
-//! matching line. The user must make it true by adding commands, in as few moves (see [`Score`]) as possible.
+//! A goal has the form `goal [MIN_MOVES] CLAIM`. The claim starts with `see`. The user must make it true by adding
+//! commands, in as few moves (see [`Score`]) as possible.
 //!
 //! ```text
 //! lab 3 pre-vote=off

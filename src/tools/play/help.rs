@@ -1,4 +1,4 @@
-//! Help texts for the commands of a *story*, a script that drives a cluster step by step.
+//! Help texts for the commands of a story.
 //!
 //! A story can run against three kinds of nodes: simulated nodes in virtual time, real raft-lab processes, or the
 //! Python node that a student has written. A test compares [`COMMANDS`] with the table in `client/docs/stories.md`.

@@ -1,4 +1,4 @@
-//! The instructions of a *story*, a script that drives a cluster step by step. `parse_instruction.rs` parses them.
+//! The instructions of a story. `parse_instruction.rs` parses them.
 //!
 //! In the examples below, a number is a node, and `1->2` is the one-way link from node_1 to node_2.
 

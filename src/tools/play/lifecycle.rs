@@ -1,12 +1,10 @@
 //! Starts, connects, crashes and restarts simulated nodes.
 //!
-//! A *story*, a script that a user writes, runs the cluster in `story_mode`: connections open and close by themselves,
-//! and faults are logged. Most tests leave this mode off.
+//! A story runs the cluster in `story_mode`: connections open and close by themselves, and faults are logged. Most
+//! tests leave this mode off.
 //!
-//! A *link* is the connection from one node to another, as `(from, to)`. A story can *cut* it, which blocks it.
-//!
-//! A *hello* is the handshake on a connection. It includes the id of the sender's disk. A node that has lost its data
-//! comes back with a new id, so its peers notice the loss. They trust it again once a log entry has *readmitted* it.
+//! A node that has lost its data comes back with a new disk id in its hello, so its peers notice the loss. They trust
+//! it again once a log entry has readmitted it.
 
 use std::time::Duration;
 

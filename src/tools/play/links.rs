@@ -1,10 +1,10 @@
 //! The simulated network: sends, delivers, drops and duplicates messages, and cuts and heals links.
 //!
-//! A *link* ([`Direction`]) is a pair `(from, to)`, and carries messages one way. A sent message stays *in flight*
-//! until a command delivers or drops it.
+//! A *link* ([`Direction`]) is a pair `(from, to)`, and carries messages one way, unless it is *cut*. A sent message
+//! stays *in flight* until a command delivers or drops it.
 //!
-//! The commands come from a *story*, a user's script, or from a test. For a story, `story_mode` is set, and a cut link
-//! loses its messages at once. Most tests leave that mode off, so the messages stay in flight.
+//! The commands come from a story or from a test. For a story, `story_mode` is set, and a cut link loses its messages
+//! at once. Most tests leave that mode off, so the messages stay in flight.
 
 use super::members::Direction;
 use super::network;

@@ -1,4 +1,4 @@
-//! Parses the command arguments in a *story*, a script that drives a cluster: nodes, links, messages and strings.
+//! Parses the command arguments in a story: nodes, links, messages and strings.
 //!
 //! ```text
 //! crash 1 node_2       nodes, by number or by name
@@ -247,8 +247,8 @@ fn parse_strings(text: &str) -> Result<Vec<Arc<str>>, TextError> {
     }
 }
 
-/// A parser for a *claim*: a `see` or `never` assertion about the nodes' output. raft-lab's nodes and students' nodes
-/// print different output, so each kind has its own claim type.
+/// A parser for a claim. raft-lab's nodes and students' nodes print different output, so each kind has its own claim
+/// type.
 pub trait ParseClaim: Sized {
     /// Parses the text after the keyword: `never` if `is_never` is true, otherwise `see`. `strings` lists the strings
     /// that the story has used so far, or is `None` to allow any string.

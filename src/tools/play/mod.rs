@@ -1,9 +1,9 @@
 //! Play: a simulated cluster that is driven by a script, called a *story*, one message at a time.
 //!
 //! The nodes run the real algorithm, state machine and wire format in virtual time. Nothing happens unless a line of
-//! the story causes it, so a story always produces the same run. Each line is a command (see [`COMMANDS`]), a *claim*
-//! (an assertion about the run), a comment for the reader (`#`), or a quiz question (`?`). A story can also set
-//! *goals*: claims that the user must make true in as few *moves* (deliveries, timeouts, crashes, …) as possible.
+//! the story causes it, so a story always produces the same run. Each line is a command such as `crash 1` (see
+//! [`COMMANDS`]), a claim (`claims/mod.rs`), a comment for the reader (`#`), or a quiz question (`?`). A story can also
+//! set *goals*: claims that the user must make true in as few *moves* (deliveries, timeouts, crashes, …) as possible.
 //!
 //! ```
 //! let run = raft_lab::play::story(

@@ -1,9 +1,7 @@
-//! The network model for a *story*, a script that controls the delivery of each message.
+//! The network model for a story, which controls the delivery of each message.
 //!
 //! It selects messages for a command, tracks cut links, and records when each message was sent and delivered. The
 //! simulated cluster uses it, and so does the test harness for students' nodes, each with its own message type.
-//!
-//! A *link* ([`Direction`]) is a pair `(from, to)`, and carries messages one way. A *cut* link carries none.
 
 use std::collections::{BTreeMap, BTreeSet};
 

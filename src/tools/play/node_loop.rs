@@ -1,8 +1,8 @@
-//! The event loop of a simulated node, modelled on `node/raft_loop`. A user's script, called a *story*, drives it.
+//! The event loop of a simulated node, modelled on `node/raft_loop`. A story drives it.
 //!
 //! 1. `handle_inputs` queues inputs, such as a message or a timeout.
 //! 2. `step` passes them to the Raft algorithm once the disk is idle. The algorithm returns *effects* to execute, and
-//!    possibly a *batch*: records that must be written to the disk and synced together.
+//!    possibly a batch to write to the disk.
 //! 3. `handle_ready` sends the messages that need not wait for the batch.
 //! 4. `finish_sync` writes the batch, executes the remaining effects, and starts the next step.
 //!

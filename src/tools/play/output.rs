@@ -1,13 +1,10 @@
-//! The output of a *story*, a script that drives a simulated cluster. It has three kinds of lines:
+//! The output of a story. It has three kinds of lines:
 //!
 //! ```text
 //! TIME story append 1 "SET 5"                 an echo of the story's line
 //! TIME web append "SET 5": asked              a request of a client (named `web`), or the reply to it
-//! TIME node_1 t1 LEADER APPEND … #14qztk      a node's log line, which ends with a checksum tag, its mark
+//! TIME node_1 t1 LEADER APPEND … #14qztk      a node's log line, which ends with its mark
 //! ```
-//!
-//! A *claim* is an assertion about this output. A *goal* is a claim that the user must make true in few *moves*
-//! (deliveries, timeouts, crashes, …).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -54,7 +51,7 @@ pub struct RunLine {
 /// The source and content of a [`RunLine`].
 #[derive(Debug)]
 pub enum LineContent {
-    /// A node logged this event. The line's `text` ends with its [mark](crate::event::mark), a checksum tag.
+    /// A node logged this event. The line's `text` ends with its [mark](crate::event::mark).
     Node(Event),
     /// A client sent a request (`answer` is `None`), or received the reply.
     Client { request: String, answer: Option<ClientAnswer> },

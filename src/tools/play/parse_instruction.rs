@@ -1,4 +1,4 @@
-//! Parses one line of a *story*, a script that drives a cluster step by step, into an [`Instruction`].
+//! Parses one line of a story into an [`Instruction`].
 //!
 //! ```text
 //! # A comment for the reader.
@@ -9,7 +9,7 @@
 //! see 2: APPEND "SET 5"
 //! ```
 //!
-//! `lab` creates the cluster. `see` and `never` start a *claim*, an assertion about the nodes' output.
+//! `lab` creates the cluster. `see` and `never` start a claim.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +52,7 @@ fn straighten_quotes(line: &str) -> String {
 
 fn starts_comment(word: &str) -> bool {
     let Some(after_hash) = word.strip_prefix('#') else { return false };
-    // With a digit, it is the checksum tag of a pasted log line, such as `#14qztk`, which gets another error message.
+    // With a digit, it is the mark of a pasted log line, such as `#14qztk`, which gets another error message.
     !after_hash.starts_with(|c: char| c.is_ascii_digit())
 }
 

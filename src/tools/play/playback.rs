@@ -1,10 +1,9 @@
-//! Plays a *story*, a script with one instruction per line, on a simulated cluster, and collects the output.
+//! Plays a story on a simulated cluster, and collects the output.
 //!
 //! Most instructions are commands for the cluster, such as `crash 1`. Two kinds are evaluated here:
 //!
-//! - A *claim*, such as `see 1: LEADER`, is an assertion about the output so far. It is checked at once.
-//! - A *goal*, such as `goal 6 see 3: LEADER`, is a claim that the user must make true in few *moves* (deliveries,
-//!   timeouts, crashes, …). The goals are scored at the end.
+//! - A claim, such as `see 1: LEADER`, is checked at once against the output so far.
+//! - A goal, such as `goal 6 see 3: LEADER`, is scored at the end.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -61,7 +60,7 @@ fn checksum(lines: &[Line]) -> u32 {
 struct Playback {
     cluster: VirtualCluster,
     output: Vec<RunLine>,
-    /// Each node's generator for the checksum tags at the end of its log lines.
+    /// Each node's generator for the marks at the end of its log lines.
     markers: BTreeMap<NodeId, Marker>,
     /// Records when each message was in flight.
     message_log: MessageLog,

@@ -1,13 +1,11 @@
-//! Parses the text of a *story*, a script that drives a cluster. Each line is one [`Instruction`]:
+//! Parses the text of a story. Each line is one [`Instruction`]:
 //!
 //! ```text
 //! lab 3                     creates a cluster of three nodes
 //! timer 1                   fires the timer of node_1
-//! never 2: LEADER           a claim: an assertion about the output so far
-//! goal 6 see 3: LEADER      a goal: a claim that the user must make true, which takes at least 6 moves
+//! never 2: LEADER           a claim about the output so far
+//! goal 6 see 3: LEADER      a goal that takes at least 6 moves
 //! ```
-//!
-//! A *move* is an action that counts in the user's score, such as a delivery or a timeout.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
 //! The state of a simulated cluster: its nodes, their disks, and the messages in flight.
 //!
-//! The cluster is driven either by a *story*, a script that a user writes, or by the tests in `tests/transcripts`.
+//! The cluster is driven either by a story or by the tests in `tests/transcripts`.
 //!
 //! Each node runs the real Raft *algorithm* ([`Raft`]), which does no I/O. It takes [`Input`]s, such as a message or a
-//! timeout, in *steps*, and returns effects for the simulation to execute (see `node_loop.rs`).
+//! timeout, in steps, and returns effects for the simulation to execute (see `node_loop.rs`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

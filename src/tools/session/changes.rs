@@ -1,6 +1,6 @@
 //! Exactly-once writes. A [`Change`] is one write, and [`Changes`] is the queue of a client's unanswered writes.
 //!
-//! The client opens a *session* and numbers its requests (§6.3 of Ongaro's thesis on Raft):
+//! The client opens a session and numbers its requests (`store/sessions.rs`, and §6.3 of Ongaro's thesis on Raft):
 //!
 //! ```text
 //! request                             reply
@@ -9,8 +9,8 @@
 //! append 1-fb7e34673560bcaf 2 "y"     ok 3@1
 //! ```
 //!
-//! On each new connection it resends all unanswered changes, in order and with the same sequence numbers. The *store*,
-//! the nodes' state machine, applies each number once, and answers a duplicate from its reply cache.
+//! On each new connection it resends all unanswered changes, in order and with the same sequence numbers. The store
+//! applies each number once, and answers a duplicate from its reply cache.
 //!
 //! The store rejects a session that it has evicted. It also does so after the cluster's data was replaced or restored
 //! from a backup. Retrying cannot fix that. Like Kafka's idempotent producer (KIP-360), the client then continues in a

@@ -1,14 +1,13 @@
 //! What the client knows about each node address (an *endpoint*). It has two sources:
 //!
-//! - A *probe* opens a connection (of the caller's type `C`) to an endpoint, and requests the node's status. All
-//!   endpoints are probed concurrently, so a frozen node does not delay the others. Nodes do not log status requests,
-//!   so probes do not clutter their output.
+//! - A probe (`probe.rs`) opens a connection of the caller's type `C`. All endpoints are probed concurrently, so a
+//!   frozen node does not delay the others. Nodes do not log status requests, so probes do not clutter their output.
 //! - The *current request* is the read or write that the client is trying to get served, perhaps in several attempts.
 //!
 //! `route.rs` updates this state as follows:
 //!
 //! 1. A new request starts: `forget_problems` and `forget_probes`.
-//! 2. The client *searches* for a node: `start_probe` and `record_probe_result`, until `selection.rs` selects one.
+//! 2. The client searches for a node: `start_probe` and `record_probe_result`, until `selection.rs` selects one.
 //! 3. It sends the request on the connection of that node's probe: `take_probe_reply`, and `forget_probes` for the
 //!    others. If the reply is late, it probes again.
 //! 4. If the node does not serve the request, the client notes why in the [`Endpoint`], and returns to step 2.
@@ -28,8 +27,8 @@ use crate::wire::client::NodeStatus;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     Leader,
-    /// Any node whose log does not conflict with the leader's. Used for a *local read*, which a node serves from its
-    /// own copy of the data. By default, the client prefers the node that is listed first.
+    /// Any node whose log does not conflict with the leader's. Used for a local read. By default, the client prefers
+    /// the node that is listed first.
     AnyNode,
     /// This node, whatever its role.
     Node(NodeId),

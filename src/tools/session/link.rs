@@ -1,8 +1,8 @@
 //! The connection on which a client sends its requests (the *link*), and the test for whether it is broken.
 //!
 //! A silent connection proves nothing, because the node may just be slow. So while a reply is pending, `route.rs`
-//! *probes* the node: it requests the node's status on a separate connection. If several probes find the node healthy
-//! and the reply has still not arrived, the connection must be broken.
+//! probes the node on a separate connection. If several probes find the node healthy and the reply has still not
+//! arrived, the connection must be broken.
 
 use std::time::Duration;
 

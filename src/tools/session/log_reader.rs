@@ -1,5 +1,5 @@
 //! Reads the strings of the log, and detects if the cluster's data is replaced or restored from a backup meanwhile.
-//! `client log` uses it. Each request returns a *page*: some strings, and the index at which the next page starts.
+//! `client log` uses it.
 //!
 //! Replacing the data requires a restart of the nodes, which closes the connection. On each new connection the reader
 //! therefore rereads the last entry that it returned, and compares its id and text. If the new log has the same entry

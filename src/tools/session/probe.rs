@@ -1,5 +1,5 @@
-//! A *probe* opens a connection to a node's address (an *endpoint*), and requests the node's status. This file decides
-//! when the next probe of an endpoint starts, and how long it may take.
+//! A *probe* opens a connection to an endpoint, and requests the node's status. This file decides when the next probe
+//! of an endpoint starts, and how long it may take.
 //!
 //! The probes of one endpoint can overlap. A probe that takes long may have lost its connection, so another one starts.
 //! It may also just be slow, so it keeps running. For example, on a network that needs 5 s for a probe:
@@ -68,7 +68,7 @@ pub(super) struct ProbeSchedule {
     pub(super) last_started_at: Option<Duration>,
     /// The id of the newest probe, while it is in flight.
     pub(super) in_flight: Option<u64>,
-    /// The probes up to this id (inclusive) are *outdated*: the client no longer wants their results.
+    /// The probes up to this id (inclusive) are outdated: the client no longer wants their results.
     pub(super) outdated_up_to: u64,
     /// The duration of the last completed probe.
     pub(super) latency: Duration,

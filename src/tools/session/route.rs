@@ -4,8 +4,7 @@
 //! the result. A point in time, such as `now`, is a `Duration` on the caller's clock.
 //!
 //! - An [`Exchange`] is the operation that produces the requests, and handles each line of a reply ([`Answer`]).
-//! - An *endpoint* is a node's address. A *probe* asks an endpoint for the node's status, on a new connection.
-//! - The *link* is the connection on which the requests are sent. Without a link, the client *searches* for a node.
+//! - Without a link (`link.rs`), the client *searches* for a node, by probing the endpoints (`probe.rs`).
 //!
 //! For example, this is a write whose connection breaks silently:
 //!

@@ -1,15 +1,14 @@
 //! Selects the node that serves a client's requests. `route.rs` calls `select` until it returns a node.
 //!
-//! An *endpoint* is a node's address. The client *probes* all endpoints concurrently, which means that it asks each for
-//! the node's status. The results arrive one by one, so `select` often has to decide between the best node so far and
-//! waiting for more results. After a while, the caller ends the waiting with `must_choose`.
+//! The client probes all endpoints concurrently. The results arrive one by one, so `select` often has to decide between
+//! the best node so far and waiting for more results. After a while, the caller ends the waiting with `must_choose`.
 //!
 //! The [`Target`] of the requests says which node is wanted:
 //!
 //! - `Leader`: the leader of the newest term. If its address is unknown, a follower, whose redirect supplies it.
-//! - `AnyNode`: any node whose log does not conflict with the leader's, for a *local read* from the node's own copy of
-//!   the data. The client prefers a node that has caused no trouble. Among those, it prefers the one that is listed
-//!   first, or with `prefers_freshest` the one that has applied the most entries.
+//! - `AnyNode`: any node whose log does not conflict with the leader's, for a local read. The client prefers a node
+//!   that has caused no trouble. Among those, it prefers the one that is listed first, or with `prefers_freshest` the
+//!   one that has applied the most entries.
 //! - `Node` and `NodeAsLeader`: one particular node.
 //!
 //! `Leader` and `NodeAsLeader` never select a node that is known to belong to another cluster (`own_cluster.rs`).

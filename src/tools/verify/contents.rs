@@ -1,7 +1,7 @@
 //! Checks that entries with the same index and term have the same content on all nodes (§5.3).
 //!
-//! An APPEND or COMMIT line covers a *span* of entries, but shows the texts of only the first and the last one. The
-//! other entries are compared through a checksum of the whole log through the last entry:
+//! An APPEND or COMMIT line covers a span of entries, but shows the texts of only the first and the last one. The other
+//! entries are compared through a checksum of the whole log through the last entry:
 //!
 //! ```text
 //! APPEND     71@2..77@2 7 entries "a" … "g" sum=df57b7fe from client

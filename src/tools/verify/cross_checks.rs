@@ -11,8 +11,8 @@
 //! A leader logs `REPLICATED 7@5 on node_2` (index 7, term 5) in term 5 (§5.3), but node_2
 //! - has skipped term 5, or has left it without that entry.
 //!
-//! Votes and entries are persistent state, so the tables identify a node by its disk (its data directory). A `PeerDisk`
-//! is what one node has logged about the disk of another, and a `DiskKey` is the disk that this turns out to be.
+//! Votes and entries are persistent state, so the tables identify a node by its disk. A `PeerDisk` is what one node has
+//! logged about the disk of another, and a `DiskKey` is the disk that this turns out to be.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,7 @@
 //! How the audit tells the disks of a node apart.
 //!
-//! A disk is a node's data directory. It holds the node's vote and log, so a node that starts with a new disk has
-//! forgotten both. Each disk has a random ID. A node logs its own disk ID in its START line, and a peer's disk ID in a
-//! PEER line when they connect. Older releases logged neither.
+//! A disk holds the node's vote and log, so a node that starts with a new disk has forgotten both. A node logs its own
+//! disk ID in its START line, and a peer's disk ID in a PEER line when they connect. Older releases logged neither.
 
 use std::collections::{BTreeMap, BTreeSet};
 

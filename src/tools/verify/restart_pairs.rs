@@ -1,4 +1,4 @@
-//! Selects the pairs of processes that `restart_checks.rs` compares. A process is one run of a node.
+//! Selects the pairs of processes that `restart_checks.rs` compares.
 //!
 //! Two processes of one data directory *conflict* if neither can have run after the other, because each starts without
 //! something that the other has stored. Here, A and B conflict, since each starts below the other's last term:

@@ -1,8 +1,8 @@
 //! The votes that the nodes have cast, according to their own log output.
 //!
 //! Two rules are checked here: a node casts one vote per term (§5.2), and votes only for a candidate whose log is at
-//! least as up-to-date as its own (§5.4.1). A vote is persistent state, so it belongs to the voter's disk (its data
-//! directory), and not to one run of the node.
+//! least as up-to-date as its own (§5.4.1). A vote is persistent state, so it belongs to the voter's disk, and not to
+//! one run of the node.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Checks a *claim*, an assertion about the output of a cluster, against the output lines of a run.
+//! Checks a claim against the output lines of a run.
 //!
 //! ```text
 //! see 2 3: COMMIT "SET 5"         node_2 and node_3 must each have printed a matching line

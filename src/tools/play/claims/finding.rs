@@ -1,4 +1,4 @@
-//! The result of checking a *claim*, an assertion about the output of a cluster.
+//! The result of checking a claim.
 //!
 //! A `see` claim requires a matching output line, and a `never` claim forbids one. With `judge:`, as in
 //! `never judge: election-safety`, they require or forbid a violation of a Raft safety property instead.

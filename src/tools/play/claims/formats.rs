@@ -1,5 +1,5 @@
-//! The words that a *claim* may use. A claim is an assertion about the output of a cluster, such as
-//! `see t3 VOTE granted node_2`. It matches a line that contains its words in order:
+//! The words that a claim may use. A claim such as `see t3 VOTE granted node_2` matches a line that contains its words
+//! in order:
 //!
 //! ```text
 //! time         node   term role      topic      message

@@ -1,5 +1,5 @@
-//! Claims: the assertions in a *story*, a script that drives a cluster. `see` asserts that the output so far has a
-//! matching line, and `never` that it has none:
+//! A *claim* is an assertion in a story. `see` asserts that the output so far has a matching line, and `never` that it
+//! has none:
 //!
 //! ```text
 //! see 2 3: COMMIT "SET 5"       node_2 and node_3 have each logged that they committed this string

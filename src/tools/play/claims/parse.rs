@@ -1,4 +1,4 @@
-//! Parses a *claim*: an assertion about the output of a cluster, in a script that is called a *story*.
+//! Parses a claim.
 //!
 //! ```text
 //! keyword   subject   words

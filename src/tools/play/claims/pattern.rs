@@ -1,4 +1,4 @@
-//! Matches one output line against the words of a *claim*, an assertion such as `see t1 COMMIT "SET 5"`.
+//! Matches one output line against the words of a claim, such as `see t1 COMMIT "SET 5"`.
 //!
 //! ```text
 //! time         node   term role      topic      message

@@ -1,5 +1,5 @@
-//! Formats a claim (an assertion about the nodes' log output) as an English sentence. For example,
-//! `see 2: t7 VOTE denied node_3` becomes "node_2 denied its vote to node_3 in term 7".
+//! Formats a claim as an English sentence. For example, `see 2: t7 VOTE denied node_3` becomes "node_2 denied its vote
+//! to node_3 in term 7".
 
 use super::{Claim, Subject, Word};
 use crate::text::{join_with_and, quote};

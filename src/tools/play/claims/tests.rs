@@ -1,4 +1,4 @@
-//! Tests for claims: the `see` and `never` assertions in a *story*, a script that drives a simulated cluster.
+//! Tests for claims.
 
 use super::formats::{LINE_FORMATS, ValuePosition, matches_format};
 use super::*;

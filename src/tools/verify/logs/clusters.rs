@@ -1,15 +1,13 @@
 //! Determines which node processes in the log output belong to the same cluster. The output may come from several
 //! clusters: one file can hold several experiments, or the files can be those of several students.
 //!
-//! A *disk* is a node's data directory, which has a random ID. Processes that mention the same disk belong to the same
-//! cluster. A process logs its own disk in its START line, and a peer's disk in a PEER line:
+//! Processes that mention the same disk belong to the same cluster. A process logs its own disk in its START line, and
+//! a peer's disk in a PEER line:
 //!
 //! ```text
 //! 07:51:43.562 node_1 t0  FOLLOWER  START      node_1 of 3, …, new disk 0cc28ebed56d7315 #1inxg
 //! 07:51:43.572 node_2 t0  FOLLOWER  PEER       node_1 connected: 127.0.0.1:21001, disk 0cc28ebed56d7315 #2tcst
 //! ```
-//!
-//! The last word of a line is its *mark*, a checksum that proves the line intact.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,8 +1,7 @@
 //! Checks the log output of a running cluster incrementally, processing each line once as it arrives.
 //!
 //! The web page uses this to show a current verdict. An [`Audit`] finds the violations. This file passes the lines to
-//! it, as long as they are intact and in order. It can tell from the *mark* at the end of each line, such as `#14qztk`:
-//! a sequence number (14), and a checksum that yields the ID of the node process. Line 1 has the type START.
+//! it, as long as they are intact and in order. It can tell from their marks. Line 1 has the type START.
 //!
 //! An audit grows with each line, so two overlapping audits take turns. With a `window` of 100 lines:
 //!

@@ -1,9 +1,9 @@
 //! Puts the log output of one node in order across its restarts. `merged.rs` then merges the lines of all nodes.
 //!
-//! Each restart begins a new *process*. Lines show only the time of day, so their dates must be inferred, and the times
+//! Each restart begins a new process. Lines show only the time of day, so their dates must be inferred, and the times
 //! alone do not prove which process came first. The order of the processes is decided by, in this priority:
 //!
-//! 1. their terms, if they have used the same *disk* (data directory), on which the term never decreases;
+//! 1. their terms, if they have used the same disk, on which the term never decreases;
 //! 2. their positions, if they appear one after another in a single file (see [`Extent::precedes`]);
 //! 3. their times.
 
@@ -24,7 +24,7 @@ pub struct LogLine {
     /// The line's position in the input files.
     pub place: FilePlace,
     pub event: Arc<Event>,
-    /// Whether the line is verified: it ends with a valid mark (checksum tag), which proves that it is unaltered.
+    /// Whether the line is verified: it ends with a valid mark, which proves that it is unaltered.
     pub is_verified: bool,
     /// Whether lines of the same process are missing directly before this one.
     pub after_hole: bool,

@@ -1,9 +1,9 @@
 //! Sorts the original texts of the nodes' lines for one file, for `client columns --raw`. The file has the order of
 //! the merged [`Logs`], but also contains the damaged lines that `Logs` leaves out.
 //!
-//! Checking that file must give the same result as checking the input. An intact line ends with a valid *mark*, a
-//! checksum that identifies the node process that printed it. For a damaged line, only its position shows the process,
-//! so it must stay after the same line of its node.
+//! Checking that file must give the same result as checking the input. The mark of an intact line identifies the node
+//! process that printed it. For a damaged line, only its position shows the process, so it must stay after the same
+//! line of its node.
 //!
 //! To achieve this, the texts are sorted by *rank*. The lines of `Logs` have the ranks 1, 2, 3 and so on. Any other
 //! line shares the rank of its neighbour in its process:

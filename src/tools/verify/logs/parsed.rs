@@ -1,7 +1,6 @@
 //! Types for parsed lines of log output, their positions in the input, and missing or damaged lines.
 //!
-//! A line normally ends with a *mark*, such as `#6cygh`: a sequence number (6), and a checksum that identifies the node
-//! process that printed it. The first line of a process has the type START.
+//! The first line of a process has the type START.
 
 use std::sync::Arc;
 

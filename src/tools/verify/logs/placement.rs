@@ -1,8 +1,6 @@
 //! Decides for each parsed line which node process printed it, and where it belongs in that process's output.
 //!
-//! A line ends with a *mark*, such as `#14qztk`: its sequence number (14) and a checksum. Line 1 has the type START.
-//! The mark and the text of an intact line together yield the ID of its process. For an altered line, they yield a
-//! random ID.
+//! The mark of an intact line yields the ID of its process, and that of an altered line a random ID.
 //!
 //! A line is *verified* if its mark yields the ID of a real process, unless that looks like chance (see
 //! `place_verified`). It is then placed by its sequence number. The position of any other line is guessed from its

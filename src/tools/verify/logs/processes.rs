@@ -1,8 +1,7 @@
 //! Groups lines of log output by the node process that printed them, and finds the *holes*: missing or damaged lines.
 //!
-//! A line ends with a *mark*, such as `#14qztk`: its sequence number (14) and a checksum that identifies its process.
-//! Line 1 has the type START. A line with a valid mark is *verified*, and its sequence number reveals any gap before
-//! it. `placement.rs` decides where each line belongs. For an unverified line, it has to guess.
+//! The sequence number of a verified line reveals any gap before it. `placement.rs` decides where each line belongs.
+//! For an unverified line, it has to guess.
 //!
 //! | Lines of a process              | Hole                 |
 //! |---------------------------------|----------------------|

@@ -1,15 +1,14 @@
 //! Divides the node processes in the log output into *runs*: the experiments that get a report each.
 //!
-//! A process logs the ID of its *disk* (its data directory) in its first line, START, and a peer's disk in a PEER line
-//! when they connect. A *cluster* is a group of processes that are linked by such IDs. Normally each cluster is one
-//! run. But the links can be missing, and then this file has to guess, in two passes:
+//! A process logs the ID of its disk in its first line, START, and a peer's disk in a PEER line when they connect. A
+//! *cluster* is a group of processes that are linked by such IDs. Normally each cluster is one run. But the links can
+//! be missing, and then this file has to guess, in two passes:
 //!
 //! 1. `find_runs_by_cluster`: if the beginning of the log is cut off, its processes *start late*, without their START
 //!    lines. One experiment can then fall apart into several clusters, which are joined again.
 //! 2. `fill_in_runs_by_file`: a process that never shows a connection joins the run of its neighbours in the file.
 //!
-//! Clusters and runs are identified by the index of one of their processes. A *mark* is the checksum at the end of a
-//! line, which proves it intact. With `MARKS=off`, lines have none.
+//! Clusters and runs are identified by the index of one of their processes. With `MARKS=off`, lines have no marks.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Strips the prefixes and formatting that other programs add to a node's log lines, and finds where a line begins.
 //!
 //! In this example, `node_1  | ` is the prefix of Docker Compose. The line itself begins with a time, a node and a
-//! term. It ends with a *mark*, a checksum such as `#6cygh`. The first line that a node prints has the type START.
+//! term. It ends with its mark, `#6cygh`. The first line that a node prints has the type START.
 //!
 //! ```text
 //! node_1  | 07:51:51.105 node_1 t1  FOLLOWER  VOTE       granted to node_3 #6cygh

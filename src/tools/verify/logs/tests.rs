@@ -1,6 +1,5 @@
 //! Tests of the reader and checker with unusual input: other programs' output, damaged lines and large numbers.
 //!
-//! A mark is the checksum tag at the end of a log line, and a `Hole` reports missing or damaged lines.
 //! `check_properties` runs the checker. Its verdict is `Violated` for a proven violation, and `Inconclusive` for one
 //! that depends on a line without a valid mark.
 

@@ -1,9 +1,9 @@
 //! Checks the complete log output of a cluster, and returns a verdict for each Raft property.
 //!
 //! An [`Audit`] finds the violations in the lines of one cluster. This file passes the lines to it, and decides what a
-//! violation proves. A line is *verified* if the checksum at its end is valid. An unverified line may
-//! have been edited, so a violation that depends on one proves nothing. There are therefore two passes: a violation in
-//! the verified lines alone is proven, and one that appears only with all lines is inconclusive.
+//! violation proves. An unverified line (`placement.rs`) may have been edited, so a violation that depends on one
+//! proves nothing. There are therefore two passes: a violation in the verified lines alone is proven, and one that
+//! appears only with all lines is inconclusive.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,8 +5,8 @@
 //! om leader node_3 #7siis
 //! ```
 //!
-//! A complete line ends with a *mark*, a checksum such as `#7siis`. The reader collects fragments in a [`PendingLine`]
-//! until they end with one. A line that was not wrapped is simply complete after its first fragment.
+//! A complete line ends with a mark, such as `#7siis`. The reader collects fragments in a [`PendingLine`] until they
+//! end with one. A line that was not wrapped is simply complete after its first fragment.
 
 use super::parsed::FilePlace;
 use super::repair::{normalize_punctuation, restore_ellipses};
