@@ -1,8 +1,7 @@
 //! `client readmit`: makes the cluster trust a node again after its disk was lost and replaced.
 //!
-//! A node's *disk* is its data directory, which has an ID. The other nodes ignore a node that comes back with another
-//! disk, because it has forgotten its votes and entries. This command asks the leader to commit a log entry that
-//! accepts the new disk.
+//! The other nodes ignore a node that comes back with another disk (`src/types/identity.rs`), because it has forgotten
+//! its votes and entries. This command asks the leader to commit a log entry that accepts the new disk.
 //!
 //! The leader learns the new ID only when the node connects to it. Until then, it answers that it has no reason to
 //! distrust the node, just as it does for a healthy node. After that answer, the command therefore waits until the two

@@ -1,5 +1,5 @@
-//! `client play FILE.py`: runs a student's file as three nodes in virtual time. The nodes are controlled by a *story*,
-//! a script of commands such as `crash 1`. Virtual time is a simulated clock, which only the story advances.
+//! `client play FILE.py`: runs a student's file as three nodes in virtual time. A story (`src/tools/play/mod.rs`)
+//! controls the nodes. Virtual time is a simulated clock, which only the story advances.
 
 use std::fs::File;
 use std::io;
@@ -85,8 +85,8 @@ fn serve_web_ui(
     server::serve_stories(arguments, player, &fragment)
 }
 
-/// Returns the URL *fragment*, the part after `#`, that opens a story in the web UI. It can encode a whole story.
-/// `story_arg` is the name of a built-in story, a file path, or a link: either a full URL or only its fragment.
+/// Returns the URL fragment that opens a story in the web UI. It can encode a whole story. `story_arg` is the name of a
+/// built-in story, a file path, or a link: either a full URL or only its fragment.
 fn story_fragment(story_arg: &str) -> Result<String, Failure> {
     // The fragment for a built-in story is its name.
     if STUDENT_STORIES.iter().any(|builtin| builtin.name == story_arg) {
@@ -121,7 +121,7 @@ fn is_encoded_story(fragment: &str) -> bool {
 }
 
 /// Plays the story. Prints its events, the messages that are still in flight, and any rule violations. Returns an error
-/// if a command or a claim (an assertion) in the story fails.
+/// if a command or a claim in the story fails.
 fn play_and_print(mut player: StudentPlayer, story: &str) -> Result<(), Failure> {
     if story.trim().is_empty() {
         return Err(Failure::Failed("the story is empty; it must start with `lab 3`".to_string()));

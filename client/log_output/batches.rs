@@ -6,7 +6,7 @@
 //! 1. node_2 stops, and this client loses its connection to it.
 //! 2. node_2 starts again, and logs that. This client is not connected yet, so it does not receive the line.
 //! 3. node_1 logs that it is connected to node_2. This client receives that line immediately.
-//! 4. This client reconnects to node_2, and receives its *backlog*: its recent lines, including that of step 2.
+//! 4. This client reconnects to node_2, and receives its backlog, which includes the line of step 2.
 //!
 //! So after step 3, the batch waits for the backlog. A node that stays down delays nothing.
 

@@ -1,9 +1,8 @@
 //! Reads the nodes' saved log output from files or standard input, for commands such as `client verify run.log`. The
 //! library's [`LogReader`] does the parsing. This file opens the input, and formats the messages about it.
 //!
-//! A log line may end with a *mark*, such as `#45sudh`, which consists of its line number and a checksum. A file
-//! may contain several [runs](raft_lab::runs). It does not show where one ends, so the reader can tell only those of
-//! different clusters apart.
+//! A file may contain several [runs](raft_lab::runs). It does not show where one ends, so the reader can tell only
+//! those of different clusters apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};

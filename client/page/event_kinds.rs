@@ -143,8 +143,8 @@ fn append_fields(span: &Span, source: Source) -> Members {
     fields
 }
 
-/// Returns the fields of a line about a *span*, which is a range of log entries. `words` is the entries as the line
-/// shows them, such as `3 entries "a" … "c" sum=1f3c09aa`, and `end` is only the last one, `"c"`.
+/// Returns the fields of a line about a span. `words` is the entries as the line shows them, such as
+/// `3 entries "a" … "c" sum=1f3c09aa`, and `end` is only the last one, `"c"`.
 fn span_fields(kind: &str, span: &Span) -> Members {
     let last_entry_text = Json::string(&span.last_text);
     members! { kind: kind, first: span.first, last: span.last, words: entry_texts(span), end: last_entry_text }

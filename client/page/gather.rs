@@ -2,8 +2,8 @@
 //! web page reads.
 //!
 //! One thread per node receives that node's lines, and sends them over a channel as [`FeedItem`]s. It also reports when
-//! it connects to the node or loses the connection. Such a change goes on the tape as a *note*: a line that the web
-//! server itself creates, such as `12:00:01.000 web node_2 is lost: closed`.
+//! it connects to the node or loses the connection. Such a change goes on the tape as a note, such as
+//! `12:00:01.000 web node_2 is lost: closed`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,6 @@
 //! Tests the built-in stories and their conversion to JSON for the web page.
 //!
-//! A *story* is a script of commands such as `stop 1`. A *claim* is an assertion in a story, and a *level* is a story
-//! that poses a puzzle. A story line that starts with `? ` is a quiz question.
+//! A story line that starts with `? ` is a quiz question.
 
 use std::fs;
 use std::path::PathBuf;

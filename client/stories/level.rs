@@ -1,7 +1,7 @@
 //! Defines the levels of the web UI, and finds the level that a submitted story belongs to.
 //!
-//! A *story* is a text script for a simulated cluster. A *level* is a puzzle: an unfinished story with a goal. The user
-//! solves it by appending commands (*moves*), and saves the solution as a link that contains the whole story.
+//! A *level* is a puzzle: an unfinished story with a goal. The user solves it by appending moves, and saves the
+//! solution as a link that contains the whole story.
 //!
 //! ```text
 //! # Twins: From this level on, all three nodes share a bug. Goal: elect two leaders in the same term.

@@ -1,5 +1,5 @@
-//! Encodes a story as a URL fragment (the part after `#`), and decodes it. A *story* is a text script for a cluster,
-//! with one command per line. Users store links to stories, so the encoding must not change.
+//! Encodes a story as a URL fragment (the part after `#`), and decodes it. Users store links to stories, so the
+//! encoding must not change.
 //!
 //! ```text
 //! story           fragment

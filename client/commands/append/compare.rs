@@ -1,13 +1,11 @@
 //! Compares input lines of `client append - --resume` with the data that the cluster has stored for them.
 //!
-//! Each line was sent as one *change* (a write), and the leader has replied with the ID of its log entry, such as `9@1`
-//! for index 9 and term 1. A change appends its string to one of two places:
+//! Each line was sent as one change, and the leader has replied with the ID of its log entry, such as `9@1` for index 9
+//! and term 1. A change appends its string to one of two places:
 //!
 //! - The log. The string can then be looked up by its entry ID.
 //! - The list under a key. A list stores only the ID of its last change, so the lines are compared with the end of the
 //!   list. Other clients may write to the same list, so this comparison does not always have a result.
-//!
-//! The leader answers a read with a *page*: some strings, and a final line that says where the next page starts.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! `client append`: appends strings to the replicated log, or to the list stored under a key.
 //!
-//! This file turns the command line into *changes*: the writes to send to the cluster. A [`Writer`] sends them within a
-//! *session*, in which each change has a sequence number. The nodes recognize a retry by that number, so retries never
-//! append a string twice.
+//! This file turns the command line into changes (`src/tools/session/change.rs`). A [`Writer`] sends them within a
+//! session (`src/store/sessions.rs`), so retries never append a string twice.
 //!
 //! `pipeline.rs` has the loop that sends the changes and prints the replies. `input.rs` reads standard input.
 //! `refusals.rs` reports the lines that exceed a limit. `resume.rs` and `compare.rs` are only for `--resume`.

@@ -1,6 +1,6 @@
-//! The main loop of `client append` and `client put`. It sends *changes* (writes) to the cluster, without waiting for
-//! one reply before it sends the next request. For each committed change, it prints a line with the entry's index and
-//! term, such as `ok 2@1 "SET 5"`.
+//! The main loop of `client append` and `client put`. It sends changes to the cluster, without waiting for one reply
+//! before it sends the next request. For each committed change, it prints a line with the entry's index and term, such
+//! as `ok 2@1 "SET 5"`.
 //!
 //! A change is *pending* from the time it is given to the [`Writer`] until its commit is confirmed. Three things can
 //! end the loop early:
@@ -27,8 +27,8 @@ const END_OF_INPUT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Sends the changes with up to [`WINDOW`] requests in flight, and prints a line for each committed change.
 ///
-/// `resume_checker` is present only for `append --resume`. The input then starts with *old lines*, which an interrupted
-/// command has already appended. The checker compares each change with the data in the cluster before it is printed.
+/// `resume_checker` is present only for `append --resume`. The input then starts with old lines (`resume.rs`). The
+/// checker compares each change with the data in the cluster before it is printed.
 pub fn write_pipelined(
     mut writer: Writer,
     changes: &ChangeReceiver,

@@ -1,9 +1,9 @@
 //! `client append - --resume SESSION` continues an interrupted command, and must be given the same input again. This
 //! file checks that the input really is the same.
 //!
-//! Each input line is sent as one *change* (a write), with a sequence number within the session. The nodes detect a
-//! retry by that number alone, so they report success even if the text differs from the stored text. To catch such a
-//! difference, the resumed command reads each entry back before it prints `ok`.
+//! Each input line is sent as one change, with a sequence number within the session. The nodes detect a retry by that
+//! number alone, so they report success even if the text differs from the stored text. To catch such a difference, the
+//! resumed command reads each entry back before it prints `ok`.
 //!
 //! The *old lines* are those that the interrupted command has already appended. If there are 1000, the input has these
 //! three parts:

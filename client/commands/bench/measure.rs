@@ -1,6 +1,6 @@
 //! Runs the measurement of `client bench`: starts one thread per simulated client, shows their progress, and merges
-//! their results. It also *polls* the nodes (asks each for its status) at the start and the end of the measurement,
-//! because the status has the counters of disk syncs and messages.
+//! their results. It also polls the nodes at the start and the end of the measurement, because the status has the
+//! counters of disk syncs and messages.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,5 +1,4 @@
-//! Parses the options of `client bench`. The benchmark runs several *clients*, each with its own connection to the
-//! leader. An *operation* is one read or write.
+//! Parses the options of `client bench`.
 
 use std::path::Path;
 use std::sync::Arc;

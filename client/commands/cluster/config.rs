@@ -44,8 +44,8 @@ pub struct ClusterConfig {
     /// Whether the nodes accept fault injection commands.
     pub allows_faults: bool,
     pub colors: bool,
-    /// Whether printed log lines keep their mark, which is the trailing line number and checksum. The nodes always emit
-    /// marks, because the web page needs them. If this is false, the marks are removed before printing.
+    /// Whether printed log lines keep their mark. The nodes always emit marks, because the web page needs them. If this
+    /// is false, the marks are removed before printing.
     pub shows_marks: bool,
 }
 

@@ -5,7 +5,7 @@
 //! node_2  | 11:35:42.569 node_2 t1  LEADER    COMMIT     7@1 "hello" #45sudh
 //! ```
 //!
-//! The first line is a *message* of this command, and the second a node's *log line*.
+//! The first line is a *message* of this command, and the second a node's log line.
 //!
 //! A terminal shows *rows* instead: the same events in the condensed format of `client watch`.
 

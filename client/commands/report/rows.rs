@@ -1,4 +1,4 @@
-//! Folds the lines of an example into rows that fit on a few pages. A *position* is an index into the run's lines.
+//! Folds the lines of an example into rows that fit on a few pages.
 
 use std::ops::RangeInclusive;
 

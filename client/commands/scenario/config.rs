@@ -1,8 +1,8 @@
 //! Parses the flags of `client scenario`.
 //!
-//! A scenario is a text script for a cluster. It normally runs on a *temporary* cluster that the command starts. With
-//! `--live` or `--cluster`, it runs on a *live* cluster, which the user has started. The flags for the timers then only
-//! tell the command how those nodes are configured.
+//! A scenario normally runs on a temporary cluster that the command starts. With `--live` or `--cluster`, it runs on a
+//! *live* cluster, which the user has started. The flags for the timers then only tell the command how those nodes are
+//! configured.
 
 use std::path::PathBuf;
 

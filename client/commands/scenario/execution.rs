@@ -1,8 +1,8 @@
 //! Runs one scenario of `client scenario`, from its title to its last line, `PASS NAME` or `FAIL NAME`.
 //!
-//! A scenario, also called a *story*, is a text script of steps and assertions. The [`Interpreter`] executes it line by
-//! line. The [`Harness`] controls the node processes and collects their log output, and the [`Narrator`] prints the
-//! progress. Afterwards, this file checks the whole log output for violations of Raft's properties.
+//! The [`Interpreter`] executes the scenario line by line. The [`Harness`] controls the node processes and collects
+//! their log output, and the [`Narrator`] prints the progress. Afterwards, this file checks the whole log output for
+//! violations of Raft's properties.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Fits the selected scenarios to a *live* cluster, which the user has started with a size and a setting for pre-vote.
+//! Fits the selected scenarios to the size and the pre-vote setting of a live cluster.
 
 use super::selection::narrated_without_pre_vote;
 use crate::net::status::{SizeMismatch, common_pre_vote, poll_all, statuses_of};

@@ -1,7 +1,6 @@
 //! `client scenario`: runs scenarios on node processes, prints each step, and checks each assertion.
 //!
-//! A scenario is a text script of steps, such as `crash 1`, and of assertions about the nodes' log output. The help
-//! text and the `stories` module call it a *story*, and its assertions *claims*.
+//! `client/stories/mod.rs` explains scenarios and stories.
 //!
 //! `selection.rs` loads the scenarios, `config.rs` parses the flags, `live.rs` fits the scenarios to the user's
 //! cluster, and `execution.rs` runs one scenario. This file runs them one after the other, and prints the summary.

@@ -1,7 +1,7 @@
 //! Lists the built-in scenarios of `client scenario`, and loads the scenarios that the user has selected.
 //!
-//! A scenario, also called a *story*, is a text script for a cluster. A *selector* is an argument of the command: the
-//! name or number of a built-in scenario (`dead-leader` or `3`), a file, or `-` for standard input.
+//! A *selector* is an argument of the command: the name or number of a built-in scenario (`dead-leader` or `3`), a
+//! file, or `-` for standard input.
 
 use std::fs::File;
 use std::io;

@@ -1,7 +1,6 @@
 //! Describes what is missing from saved log output, for `client verify` and `client columns`.
 //!
-//! A *hole* is a place where lines are missing or may have been altered. An example of a description:
-//! `3 lines from node_2 are missing before run.log:41`.
+//! An example: `3 lines from node_2 are missing before run.log:41`.
 
 use raft_lab::verify::logs::{Hole, Logs};
 

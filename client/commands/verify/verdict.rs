@@ -4,11 +4,8 @@
 //! run.log: PASS: no violation found; checked 14 of 14 properties
 //! ```
 //!
-//! A *run* is the log output of one cluster. Each property of Raft already has a [`Verdict`] of its own: it `Holds`, is
-//! `Violated`, is inconclusive, or is `NotSeen` because no line concerns it. This module combines those into an
-//! [`OverallVerdict`].
-//!
-//! Each log line ends with a *mark*, which is a line number and a checksum. Marks reveal missing and altered lines.
+//! Each property of Raft already has a [`Verdict`] of its own: it `Holds`, is `Violated`, is inconclusive, or is
+//! `NotSeen` because no line concerns it. This module combines those into an [`OverallVerdict`].
 
 use std::fmt;
 

@@ -5,9 +5,8 @@
 //! 23:47:46 node_1 L t2 HEARTBEAT 2 in 2.0 s, sent to node_2, node_3
 //! ```
 //!
-//! A *group* is a row that counts repeated events, like the second one above. A group is *open* while its count can
-//! still grow. Open groups stay at the bottom and are redrawn in place. All other rows are *finished*, and are printed
-//! only once. This module formats the rows, and [`BottomRows`] puts them on the screen.
+//! The second row above is a group (`rows.rs`). Open groups stay at the bottom and are redrawn in place. Finished rows
+//! are printed only once. This module formats the rows, and [`BottomRows`] puts them on the screen.
 
 use raft_lab::event::{Event, EventKind, Source, paint};
 use raft_lab::text::{TimeOfDay, format_duration};

@@ -117,8 +117,7 @@ fn choose_format(only_restarted: bool) -> Format {
     }
 }
 
-/// Replaces the backlogs in the first batch with their lines from the start of the last election onwards. A *backlog*
-/// consists of the lines that a node logged before the client connected.
+/// Replaces the backlogs in the first batch with their lines from the start of the last election onwards.
 fn start_at_last_election(batch: Vec<FeedItem>, rows: &mut LiveRows) -> Vec<FeedItem> {
     let mut backlog = Vec::new();
     let mut other_items = Vec::new();

@@ -7,9 +7,9 @@
 //! Until a node is restarted, this module only keeps an idle connection to it. When that connection fails, the module
 //! reconnects and checks whether the node now runs in a new process.
 //!
-//! The lines come from the running node, which keeps its recent lines in a buffer, its *backlog*. So a node that fails
-//! to start shows nothing. Its first lines are also lost if it catches up on more than about 20,000 log entries before
-//! this module reconnects (`STARTUP_HISTORY_BYTES` in `src/node/limits.rs`).
+//! The lines come from the running node, which keeps them in its backlog. So a node that fails to start shows nothing.
+//! Its first lines are also lost if it catches up on more than about 20,000 log entries before this module reconnects
+//! (`STARTUP_HISTORY_BYTES` in `src/node/limits.rs`).
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::SyncSender;
@@ -94,8 +94,7 @@ fn connect_and_identify(address: &str) -> Option<(Connection, Process)> {
     let node = query_node_id(&mut idle_connection)?;
     let oldest_lines = fetch_oldest_lines(node, address)?;
 
-    // Each line ends with a *mark*, which is a line number and a checksum. The checksum also encodes the run ID, so
-    // any line of a process reveals it.
+    // The checksum in a line's mark also encodes the run ID, so any line of a process reveals it.
     let oldest_line = oldest_lines.first()?;
     let (text, mark) = Mark::split(oldest_line.text())?;
     let run_id = mark.run_id(text);

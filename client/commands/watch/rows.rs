@@ -3,7 +3,7 @@
 //! - An event that other rows imply gets no row. For example, a vote is shown when it is granted, not when it arrives.
 //! - Identical events from several nodes share a row: `node_2, node_3 F t1 VOTE granted to node_1`.
 //! - Consecutive heartbeats are collapsed into a *group*, which is a single row with a count. So are the faults that a
-//!   *story* injects. A story is a script that drives the cluster through a scenario.
+//!   story injects.
 //!
 //! A group is *open* while its count can still grow. All other rows are *finished*, and wait here until they are shown.
 

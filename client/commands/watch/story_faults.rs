@@ -4,8 +4,8 @@
 //! 12:00:05 node_1, node_2, node_3 FAULT 74 lines, last: heal
 //! ```
 //!
-//! A *story* is a script of commands that drives the cluster through a scenario. A story such as `split-vote` delivers
-//! messages one at a time, and each step is an injected fault that would otherwise get its own row.
+//! A story such as `split-vote` delivers messages one at a time, and each step is an injected fault that would
+//! otherwise get its own row.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

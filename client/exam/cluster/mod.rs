@@ -63,7 +63,6 @@ pub fn run_cluster(file: &str, arguments: &Arguments) -> Result<(), Failure> {
     let nodes_for_console = nodes.clone();
     Console::listen(move |command| run_command(command, &nodes_for_console, &quit_sender, &help))?;
 
-    // The tape is the buffer of lines that the page shows.
     monitor::run_until_quit(&nodes, &path, &page.tape, &quit_receiver)
 }
 

@@ -1,8 +1,8 @@
 //! Watches a student's nodes while `client cluster FILE.py` runs them. Sends their calls to the web page, and reports
 //! violations of Raft's rules, such as two votes in one term, on the page and in the terminal.
 //!
-//! The page reads from a [`Tape`], which holds the lines to show and the *verdict*: the current violations, and a
-//! remark. Times are in seconds since the cluster started.
+//! The page reads from a [`Tape`], which holds the lines to show and the verdict. Times are in seconds since the
+//! cluster started.
 
 use std::path::Path;
 use std::sync::mpsc::Receiver;

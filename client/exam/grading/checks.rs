@@ -1,7 +1,6 @@
 //! Lists the checks of the exam (the autograder for students' Python nodes), and maps their results to grades.
 //!
-//! A check runs the student's file in a [`World`], which holds three nodes and their network in virtual time. The check
-//! passes, fails, or is *inconclusive*: it could not test its subject, for example because no leader was elected.
+//! A check runs the student's file in a [`World`], which holds three nodes and their network in virtual time.
 
 use std::fmt;
 

@@ -2,7 +2,7 @@
 //!
 //! Only node_1 runs the student's file. The followers are stubs with fixed replies, so the check can choose the
 //! worst-case timing. It controls the nodes through a [`Trial`], which executes commands and records them as a
-//! replayable script. The check is *inconclusive* if it cannot test its subject. Times are in virtual seconds.
+//! replayable script. Times are in virtual seconds.
 
 use raft_lab::types::NodeId;
 

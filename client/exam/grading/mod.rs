@@ -1,14 +1,14 @@
 //! `client exam`: grades a student's Python file by running it as three nodes and checking the calls between them.
 //!
-//! A *check* is one test, such as `dead-leader`. It passes, fails, or is *inconclusive* if the exam cannot tell. For
-//! example, `client exam handed-in --csv grades.csv` runs all checks on each student's file, prints a report for each
-//! file, and writes a table of grades.
+//! A *check* is one test, such as `dead-leader`. It passes, *fails*, or is *inconclusive*: it could not test its
+//! subject, say because no leader was elected. For example, `client exam handed-in --csv grades.csv` runs all checks on
+//! each student's file, prints a report for each file, and writes a table of grades.
 //!
 //! - `directory` reads what students have handed in, and `submissions` selects the files to grade.
 //! - `queue` runs the checks on a thread pool.
 //! - `checks` lists the checks. `startup`, `three_nodes`, `same_log`, `log_comparison`, `votes`, `two_leaders`,
 //!   `step_down`, `single_node`, `mid_round` and `output` implement them.
-//! - `trial` controls the nodes during a check. It records each step in a *story*, a script that can be replayed.
+//! - `trial` controls the nodes during a check. It records each step in a story (`src/tools/play/mod.rs`).
 //! - `timing` adapts the time limits of a trial to the student's election timeout and heartbeat interval.
 //! - `problem` finds the first step of the protocol that is missing or broken.
 //! - `story` shortens the story of a failed check.

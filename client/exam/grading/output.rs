@@ -2,8 +2,8 @@
 //! seconds.
 //!
 //! The check has two *trials*, which are separate runs of the nodes. The first tests the output for vote requests and
-//! elections, and the second for heartbeats and log entries. A failure comes with a *story*, a script that reproduces
-//! it in `client play`. The check is *inconclusive* if it cannot tell, for example because the nodes replicate nothing.
+//! elections, and the second for heartbeats and log entries. A failure comes with a story that reproduces it in
+//! `client play`. The check is inconclusive if, for example, the nodes replicate nothing.
 
 use std::ops::Range;
 

@@ -1,6 +1,6 @@
-//! Implements `client exam --save DIR`: for each failed check, writes an HTML page that replays the check's *story*,
-//! the script of commands that reproduces the failure. For example, the page for the check `votes` and the file
-//! `ada/node.py` is `DIR/ada-node-votes.html`. A failure without a story gets no page.
+//! Implements `client exam --save DIR`: for each failed check, writes an HTML page that replays the check's story. For
+//! example, the page for the check `votes` and the file `ada/node.py` is `DIR/ada-node-votes.html`. A failure without a
+//! story gets no page.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

@@ -3,8 +3,7 @@
 //!
 //! The *startup check* tests whether the nodes start at all. It runs once per file, before the file's other checks.
 //!
-//! A failed check usually has a *story*, a script that reproduces the failure. The job also *shrinks* the story: it
-//! removes the lines that are not needed to reproduce the failure.
+//! The job also *shrinks* a failed check's story: it removes the lines that are not needed to reproduce the failure.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,10 +1,9 @@
 //! Formats the exam's results for a student's file as a text report. The report has three parts: a table with one row
 //! per check, a description of the failures, and a one-line summary.
 //!
-//! - The *evidence* of a failure is a list of the recorded calls and output lines that show it.
+//! - A failure is shown with its evidence (`result.rs`), and with a story that reproduces it in `client play`.
 //! - Its *first problem* is the earliest step of the protocol that is missing or broken (`problem/`). Several checks
 //!   often fail for the same *cause*, and the report describes each cause only once.
-//! - Its *story* is a script of commands that reproduces it in `client play`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

@@ -1,9 +1,8 @@
 //! Defines the result of one check of the autograder, which tests the Raft nodes that students write in Python for a
 //! course assignment.
 //!
-//! A check passes, fails, or is *inconclusive*: it could not test what it is meant to test, for example because no
-//! leader was elected. A failure has *evidence*, the recorded calls and output lines that show it. A check that did not
-//! pass may also have a [`Problem`], the first step of the protocol that is missing or broken.
+//! A failure has *evidence*, the recorded calls and output lines that show it. A check that did not pass may also have
+//! a [`Problem`], the first step of the protocol that is missing or broken.
 
 use super::problem::{Cause, Explanation, Problem};
 use crate::exam::student::history::{History, RecordedCall};
@@ -154,8 +153,7 @@ impl From<StoryError> for CheckError {
 }
 
 impl RecordedCall {
-    /// Returns the inconclusive result for a *custom* call, whose method, parameters or reply differ from those of the
-    /// assignment. The exam cannot interpret such a call.
+    /// Returns the inconclusive result for a custom call, which the exam cannot interpret.
     pub fn inconclusive_as_custom_call<T>(&self) -> Result<T, CheckError> {
         // The text of a call may be indented, to align it in a list of calls.
         let call = self.to_string();

@@ -4,9 +4,8 @@
 //! files for the entries (see `student/held/memory.py`). The search cannot tell the log from any other variable or file
 //! that contains the text, except for files that Python's `logging` writes.
 //!
-//! The check controls the nodes through a [`Trial`], which records each step in a script that reproduces a failure. A
-//! *claim* is an assertion in that script, such as `see leader 1`. The check is *inconclusive* if it can neither pass
-//! nor fail the nodes, for example because the search finds an entry on no node.
+//! The check controls the nodes through a [`Trial`], which records each step in a script that reproduces a failure. The
+//! check is inconclusive if, for example, the search finds an entry on no node.
 
 use raft_lab::types::NodeId;
 

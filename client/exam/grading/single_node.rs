@@ -10,11 +10,8 @@
 //! run 20s           lets time pass
 //! play 2 votes      node_2 now grants its vote
 //! run 30s
-//! see leader        asserts that there is a leader. Such an assertion is called a *claim*
+//! see leader        asserts that there is a leader
 //! ```
-//!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. The methods
-//! named `…_with_problem` also report the first step of the protocol that is missing or broken.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 
@@ -103,7 +100,7 @@ pub fn start_as_leader(world: &mut World) -> Result<Trial<'_>, CheckError> {
         return inconclusive_if_custom_voting(&mut trial, result);
     }
 
-    // A *custom* heartbeat differs from the assignment's. It may expect other answers than the stubs' True or False.
+    // A custom heartbeat may expect other answers than the stubs' True or False.
     let first_heartbeat = trial.heartbeats()[0];
     if first_heartbeat.is_custom() {
         return first_heartbeat.inconclusive_as_custom_call();

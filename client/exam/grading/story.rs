@@ -1,8 +1,7 @@
 //! A failed check of the autograder has recorded all its steps, but a student should see only those that matter. This
 //! file shrinks that record, and replays it to build the HTML page for `--save`.
 //!
-//! The record is a *story*, a script of commands such as `crash 1`. A *claim* is an assertion in a story, and starts
-//! with `see` or `never`. For example:
+//! For example, a check may record this story:
 //!
 //! ```text
 //! lab 3           starts three nodes

@@ -1,12 +1,7 @@
 //! Autograder checks that run a student's file as a three-node cluster. They include the four scenarios that the course
 //! assignment shows. Times are in virtual seconds since the nodes started, and each log entry is a string.
 //!
-//! A check controls the nodes through a [`Trial`], which executes commands and records them as a *story*, a script that
-//! `client play` can replay. Assertions in the story are called *claims*: `see …` asserts that something happens, and
-//! `never …` that it does not. A failure ends the story with claims such as `see leader`.
-//!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. The methods
-//! named `…_with_problem` also report the first step of the protocol that is missing or broken.
+//! A check controls the nodes through a [`Trial`]. A failure ends the story with claims such as `see leader`.
 
 use std::ops::Range;
 
@@ -144,8 +139,8 @@ fn expect_rejoin(trial: &mut Trial, node: NodeId) -> Result<NodeId, CheckError> 
     Ok(leader)
 }
 
-/// Checks that a leader emerges after node_1 and node_3 become candidates in the same term. node_2 is a stub (a
-/// stand-in with fixed replies) that denies all votes.
+/// Checks that a leader emerges after node_1 and node_3 become candidates in the same term. node_2 is a stub that
+/// denies all votes.
 pub fn check_split_vote(world: &mut World) -> CheckResult {
     let mut trial = start_serving_nodes(world, &["play 2 refuses"])?;
     for node in [NodeId(1), NodeId(3)] {

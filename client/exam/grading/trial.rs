@@ -1,11 +1,12 @@
 //! Controls a student's nodes during one check of the autograder, and builds the failure report. Times are in virtual
 //! seconds since the nodes started. Each log entry is a string, as the course assignment specifies.
 //!
-//! Each step is recorded as a line of a *story*, a script that `client play` can replay. A *claim* is an assertion in a
-//! story. For example, `crash 1` *stops* node_1, `run 30s` lets time pass, and `see leader` claims that a node leads.
+//! Each step is recorded as a line of a story, which `client play` can replay. For example, `crash 1` stops node_1,
+//! `run 30s` lets time pass, and `see leader` claims that a node leads.
 //!
-//! A check that does not pass returns a [`CheckError`]. It either *fails*, or is *inconclusive* because it could not
-//! test its subject. [`Trial::fail`] and [`Trial::inconclusive`] build that error, and never return `Ok`.
+//! A check that does not pass returns a [`CheckError`]. [`Trial::fail`] and [`Trial::inconclusive`] build that error,
+//! and never return `Ok`. The methods named `…_with_problem` also report the first step of the protocol that is missing
+//! or broken.
 //!
 //! `timing.rs` adds the methods that wait for elections and heartbeats.
 

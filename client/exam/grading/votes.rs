@@ -1,11 +1,9 @@
 //! Autograder checks for how a student's node responds to vote requests. Times are in virtual seconds.
 //!
-//! A check controls the nodes through a [`Trial`], which executes commands and records them as a replayable script.
-//! Assertions in the script are called *claims*: `see 1: …` asserts that node_1 handles a given call, and `never 1: …`
-//! that it does not.
+//! The claim `see 1: …` asserts that node_1 handles a given call, and `never 1: …` that it does not.
 //!
-//! A check that does not pass either *fails*, or is *inconclusive* because it could not test its subject. For example,
-//! the student's calls may be *custom*: they differ from the assignment's `request_vote(TERM, CANDIDATE)`.
+//! A check is inconclusive if, for example, the student's calls differ from the assignment's
+//! `request_vote(TERM, CANDIDATE)`.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 use raft_lab::types::NodeId;
@@ -22,8 +20,8 @@ use crate::exam::student::world::World;
 
 /// The node that runs the student's file when the other two nodes are stubs.
 pub const STUDENT_NODE: NodeId = NodeId(1);
-/// Commands that replace node_2 and node_3 with *stubs*, which send fixed replies. `play 2 refuses` means: let a stub
-/// play the part of node_2, and deny every vote.
+/// Commands that replace node_2 and node_3 with stubs. `play 2 refuses` means: let a stub play the part of node_2, and
+/// deny every vote.
 pub const PEERS_REFUSE_VOTES: [&str; 2] = ["play 2 refuses", "play 3 refuses"];
 /// The term of the first vote that a check requests.
 const FIRST_TERM: i64 = 5;

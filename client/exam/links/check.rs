@@ -1,8 +1,7 @@
 //! Scores the solutions that students have sent as links, and formats the results as a table.
 //!
-//! A solution is a *story*: a script of commands for a simulated Raft cluster. The story is encoded in the link's
-//! fragment, the part after `#`. A *level* is a puzzle whose goals the story must reach. The score is the number
-//! of *moves*, the commands that count, that the story takes to reach them.
+//! A solution is a story, encoded in the link's fragment. The score is the number of moves that the story takes to
+//! reach the level's goals.
 
 use raft_lab::play::{self, Score};
 

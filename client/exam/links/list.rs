@@ -7,8 +7,6 @@
 //! Bob
 //! http://127.0.0.1:8080/#story.…
 //! ```
-//!
-//! A solution is a *story*, a script of commands. It is encoded in the link's *fragment*, the part after `#`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,8 +1,7 @@
 //! Finds a link to a student's solution in a line of text, such as `Ada: <http://127.0.0.1:8080/#story.…>`.
 //!
-//! A solution is a *story*, a script of commands. It is encoded in the link's *fragment*, the part after `#`, and
-//! starts with [`STORY_PREFIX`], which is `story.`. A mail filter may have embedded the link in a link to its own
-//! server, and escaped some characters.
+//! A solution is encoded in the link's fragment, and starts with [`STORY_PREFIX`], which is `story.`. A mail filter may
+//! have embedded the link in a link to its own server, and escaped some characters.
 
 use raft_lab::play::Story;
 

@@ -1,5 +1,4 @@
-//! The built-in stories that `client play FILE.py` offers for a student's Python file. A *story* is a script of
-//! commands such as `crash 1`.
+//! The built-in stories that `client play FILE.py` offers for a student's Python file.
 
 use crate::stories::{HOME_STORY, NamedStory};
 

@@ -2,9 +2,9 @@
 //! the starts, stops and injected faults that may excuse a missing call. Times are in seconds since the run started.
 //!
 //! The nodes implement a course assignment: a simplified Raft in Python, whose log entries are strings. They run either
-//! in real time, or in virtual time under the control of a script, which is called a *story*.
+//! in real time, or in virtual time under the control of a story.
 //!
-//! Students may deviate from the assignment's code template. Such a call is *custom*, and is harder to judge.
+//! Students may deviate from the assignment's code template, and such a custom call (`rules.rs`) is harder to judge.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
@@ -36,7 +36,7 @@ pub enum Caller {
     Node(NodeId),
     /// The client, which appends strings to the replicated log.
     Client,
-    /// The autograder or a story. Both *poll* the nodes by calling `is_leader()`, and request votes on behalf of other
+    /// The autograder or a story. Both poll the nodes by calling `is_leader()`, and request votes on behalf of other
     /// nodes. Reports show this caller as "exam".
     Examiner,
 }
@@ -97,7 +97,7 @@ pub enum RunEvent {
     ResponseLost(usize),
 }
 
-/// Identifies a line on the web page. The page shows one column of lines per node, called a *lane*.
+/// Identifies a line on the web page.
 #[derive(Clone, Debug)]
 pub struct LineRef {
     pub lane: NodeId,

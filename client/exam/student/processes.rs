@@ -1,8 +1,8 @@
 //! Starts, pauses and stops a student's nodes when they run in real time. Each node is a process. To imitate a
 //! container, each gets its own directory and its own copy of the student's file.
 //!
-//! A process first loads `lab_network.py`, which opens a *control connection* to this program (see `network.rs`). It
-//! then waits on that connection for a random seed before it runs the student's file. A further byte makes it exit.
+//! A process first loads `lab_network.py`, which opens a control connection to this program (see `network.rs`). It then
+//! waits on that connection for a random seed before it runs the student's file. A further byte makes it exit.
 
 use std::collections::BTreeMap;
 use std::env;

@@ -4,7 +4,7 @@
 //! 11:35:42.569 node_2 t1  LEADER    COMMIT     7@1 "hello" #45sudh
 //! ```
 //!
-//! The last word is the line's *mark*, which consists of a line number and a checksum. Not every line has one.
+//! The last word is the line's mark (`src/event/mark.rs`). Not every line has one.
 
 use std::sync::Arc;
 

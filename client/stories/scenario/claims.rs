@@ -1,5 +1,5 @@
-//! Checks the assertions (*claims*) of a *story*, which is a script for a cluster, against the nodes' log lines. The
-//! [`Harness`] collects these lines. Some examples of claims:
+//! Checks the claims of a story against the nodes' log lines. The [`Harness`] collects these lines. Some examples of
+//! claims:
 //!
 //! ```text
 //! see 2 3: COMMIT "SET 5"         nodes 2 and 3 have each logged a line with these words

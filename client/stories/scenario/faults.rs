@@ -1,4 +1,4 @@
-//! Executes the commands of a *story* (a script for a cluster) that deliver messages, cut links and crash nodes.
+//! Executes the commands of a story that deliver messages, cut links and crash nodes.
 //!
 //! A [`Link`] is a pair `(from, to)`, and carries the messages in that direction. The nodes are real processes, so
 //! links are controlled with faults that the [`Harness`] injects into the sending node:
@@ -9,9 +9,9 @@
 //!
 //! The command `crash` has three cases:
 //!
-//! - In a *temporary* cluster, which consists of the harness's child processes, the process is killed.
-//! - In an *existing* cluster, which the user has started, the harness could not start the process again. So the node
-//!   restarts itself, and is *isolated* to make it appear stopped: its links are blocked.
+//! - In a temporary cluster, the process is killed.
+//! - In an existing cluster, the harness could not start the process again. So the node restarts itself, and is
+//!   *isolated* to make it appear stopped: its links are blocked.
 //! - While messages are held, killing the node would lose those that it sent before the crash. So at first only the
 //!   links to it are blocked. It is killed in one of the above ways by the next `deliver_all`, or before its restart.
 

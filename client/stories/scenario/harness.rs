@@ -1,9 +1,6 @@
-//! The test harness for a *scenario*, which is a script of commands and assertions (*claims*) that runs on node
-//! processes. The harness collects the nodes' log lines, injects faults, and polls for conditions. A *fault* is a
-//! request that makes a node misbehave, for example by dropping messages or pausing its timers.
+//! The test harness for a scenario. It collects the nodes' log lines, injects faults, and polls for conditions.
 //!
-//! There are two kinds of cluster. A *temporary* cluster consists of child processes that are started for one scenario.
-//! An *existing* cluster was started by the user, and keeps running afterwards.
+//! The cluster is either temporary or existing (`nodes.rs`).
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

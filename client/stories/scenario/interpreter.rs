@@ -1,4 +1,4 @@
-//! Executes a *story* on node processes, line by line. A story is a script of commands and assertions (*claims*):
+//! Executes a story on node processes, line by line. For example:
 //!
 //! ```text
 //! lab 3                      start with three nodes and no leader

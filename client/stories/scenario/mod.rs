@@ -1,5 +1,5 @@
-//! Runs a story on node processes instead of in the simulator. A *story* is a script of commands and assertions
-//! (*claims*). `client scenario`, `client split-vote` and the web UI's *Split vote* button use this module.
+//! Runs a story (`src/tools/play/mod.rs`) on node processes instead of in the simulator. `client scenario`,
+//! `client split-vote` and the web UI's *Split vote* button use this module.
 //!
 //! Begin with `interpreter`, which executes a story line by line.
 

@@ -1,6 +1,5 @@
-//! Prints the progress of `client scenario`, which runs a *story* on node processes. A story is a script of comments,
-//! commands and assertions (*claims*). The output shows each of them, and each claim is followed by the log lines that
-//! satisfy it:
+//! Prints the progress of `client scenario`, which runs a story on node processes. The output shows each comment,
+//! command and claim, and each claim is followed by the log lines that satisfy it:
 //!
 //! ```text
 //!    A comment of the story.

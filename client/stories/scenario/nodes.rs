@@ -1,7 +1,8 @@
-//! Starts or connects to the nodes for a scripted test (a *scenario*), and merges their log output into one queue.
+//! Starts or connects to the nodes for a scenario, and merges their log output into one queue.
 //!
 //! There are two kinds of cluster. A *temporary* cluster consists of child processes that are started for one scenario.
-//! An *existing* cluster was started by the user, and its log output is streamed over the network.
+//! An *existing* cluster was started by the user, and keeps running afterwards. Its log output is streamed over the
+//! network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::TcpListener;

@@ -1,4 +1,4 @@
-//! Stores the log lines that arrive from the nodes during a scripted test (a *scenario*), and searches them.
+//! Stores the log lines that arrive from the nodes during a scenario, and searches them.
 //!
 //! A node's log line is parsed into an [`Event`], whose field `kind` says what has happened. The replies to the
 //! scenario's client requests are stored among the log lines. They have no event.

@@ -1,4 +1,4 @@
-//! Adjusts the terms and log indexes in the comments of a *story*, which is a script for a cluster.
+//! Adjusts the terms and log indexes in the comments of a story.
 //!
 //! The comments are written for a new cluster, but a story can also run on a cluster that has been in use. If that
 //! cluster is in term 5 and its log ends at index 10, then "3@1 in term 2" must be printed as "13@6 in term 7".

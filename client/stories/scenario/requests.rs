@@ -1,5 +1,4 @@
-//! Sends the client requests of a *story*, which is a script of commands and assertions for a cluster. For example, the
-//! command `append 1 "SET 5"` sends a write to node 1.
+//! Sends the client requests of a story. For example, the command `append 1 "SET 5"` sends a write to node 1.
 //!
 //! The [`Harness`] collects the nodes' log lines. Each reply is added to these lines, so that the story's assertions
 //! can match it:

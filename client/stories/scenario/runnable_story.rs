@@ -1,5 +1,5 @@
-//! Parses a story, and checks that it can run on node processes. A *story* is a script of commands and assertions for a
-//! cluster. Some commands work only in the simulator. A story starts like this, where `lab 3` creates three nodes:
+//! Parses a story, and checks that it can run on node processes. Some commands work only in the simulator. A story
+//! starts like this, where `lab 3` creates three nodes:
 //!
 //! ```text
 //! # Dead leader: what happens when the leader crashes and later restarts

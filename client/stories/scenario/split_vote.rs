@@ -1,11 +1,10 @@
 //! Forces an election that no candidate wins (§5.2), for `client split-vote` and the *Split vote* button of the web UI.
 //!
 //! For example, node 1 leads a cluster of three. Nodes 2 and 3 time out together, and each of these *candidates* votes
-//! for itself. Their messages to the old leader are blocked, so neither gets a second vote. A running follower that is
-//! not a candidate is a *voter*. The voters are spread evenly over the candidates.
+//! for itself. Their messages to the old leader are blocked, so neither gets a second vote. The voters, if any, are
+//! spread evenly over the candidates.
 //!
-//! 1. `split_vote_plan.rs` assigns these roles, and writes the steps as a *story*: a text script that controls a
-//!    cluster.
+//! 1. `split_vote_plan.rs` assigns these roles, and writes the steps as a story.
 //! 2. The [`Interpreter`] runs the story, which leaves all timers paused and all messages held back.
 //! 3. This file removes these faults. The candidates' timers resume first, so that a candidate wins the next election.
 //!
@@ -252,9 +251,8 @@ fn explain_error(error: ScenarioError, plan: &SplitVotePlan, config: &Config) ->
         return Failure::Failed(format!("split-vote: {mismatch}"));
     }
 
-    // With *pre-vote*, a node starts an election only if a majority says that it would vote for it.
-    // The candidates cannot reach the old leader, so the followers alone must be a majority. If they are not, that is
-    // the likely cause of a failed check, and advice helps the user more than the check's message.
+    // The candidates cannot reach the old leader, so with pre-vote the followers alone must be a majority. If they are
+    // not, that is the likely cause of a failed check, and advice helps the user more than the check's message.
     let running_followers = plan.candidates.len() + plan.voters.len();
     let cannot_win_pre_vote = plan.pre_vote && running_followers < majority(config.cluster.size() as usize);
 

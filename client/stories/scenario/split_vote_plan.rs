@@ -1,8 +1,8 @@
-//! Plans an election that no candidate wins (§5.2), and writes its steps as a *story*: a text script for a cluster.
+//! Plans an election that no candidate wins (§5.2), and writes its steps as a story.
 //!
-//! All candidates request votes before any request is delivered. Each other follower (a *voter*) is assigned to one
-//! candidate and receives that candidate's request first, which spreads the votes evenly. The old leader receives no
-//! request. Without its vote, no candidate reaches a majority. For three nodes with the leader 1, the story is:
+//! All candidates request votes before any request is delivered. Each other running follower (a *voter*) is assigned to
+//! one candidate and receives that candidate's request first, which spreads the votes evenly. The old leader receives
+//! no request. Without its vote, no candidate reaches a majority. For three nodes with the leader 1, the story is:
 //!
 //! ```text
 //! lab 3                          the cluster has three nodes

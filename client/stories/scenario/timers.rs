@@ -1,4 +1,4 @@
-//! Controls the timers of node processes for a *story*, which is a script of commands for a cluster.
+//! Controls the timers of node processes for a story.
 //!
 //! While a story runs, all timers are paused, so that the cluster makes progress only when a command tells it to. The
 //! command `timer 2` fires the timer of node 2, and `run 2s` lets all timers run for two seconds. The [`Harness`] sends

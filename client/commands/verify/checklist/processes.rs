@@ -1,7 +1,6 @@
 //! Finds out when each node was running, for the checklist of `client verify`.
 //!
-//! A *process* is one execution of a node, from a start until the node stops. The input is the merged log output of all
-//! nodes, and a *position* is an index into its lines. For example:
+//! The input is the merged log output of all nodes. For example:
 //!
 //! ```text
 //! 0  node_1 START       first_position of node_1's first process

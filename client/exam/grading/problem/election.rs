@@ -1,8 +1,7 @@
 //! Looks for the [`Problem`] that keeps the student's nodes from electing a leader. A candidate must request votes, get
 //! one, and then return True from `is_leader()`.
 //!
-//! Times are in seconds. *Recent* means at or after `run.last_disruption_at`: the last node start, node stop or
-//! injected fault.
+//! Times are in seconds.
 
 use raft_lab::types::NodeId;
 

@@ -1,8 +1,7 @@
 //! Looks for a [`Problem`] with heartbeats: the student's nodes have elected a leader, but does it last? The leader
 //! must send heartbeats, they must prevent new elections, and the leader must not step down without a reason.
 //!
-//! The exam learns who leads from *polls*, regular calls of each node's `is_leader()`. *Recent* means since the last
-//! node start, node stop or injected fault. Times are in seconds.
+//! Times are in seconds.
 
 use raft_lab::types::NodeId;
 
@@ -34,8 +33,8 @@ pub fn find_problem(run: &Run) -> Option<Problem> {
         }
     }
 
-    // A stub (a stand-in for a node, with fixed replies) starts no election when its heartbeats stop. So also look for
-    // a node that is still waiting for a heartbeat.
+    // A stub starts no election when its heartbeats stop. So also look for a node that is still waiting for a
+    // heartbeat.
     for (node, state) in &run.history.nodes {
         if !matches!(state, NodeState::Stopped)
             && let Some(problem) = missing_heartbeat(run, *node, checked_until, MAX_ELECTION_TIMEOUT)

@@ -1,7 +1,5 @@
 //! Looks for a [`Problem`] with the basics: do the student's nodes keep running, and do their methods return an answer
 //! in time? If not, elections, heartbeats and replication cannot work either.
-//!
-//! A *poll* is a call of a node's `is_leader()`. *Recent* means since the last node start, node stop or injected fault.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 

@@ -1,8 +1,7 @@
 //! Looks for a [`Problem`] with replication: the student's nodes have a stable leader, but does it replicate?
 //!
 //! In the assignment, a log entry is a string. The client passes it to the leader's `leader_receive_log()`, the leader
-//! must send it to the followers, and one of them must accept it. *Recent* means since the last node start, node stop
-//! or injected fault.
+//! must send it to the followers, and one of them must accept it.
 
 use raft_lab::http::xml_rpc::{MethodResponse, Value};
 

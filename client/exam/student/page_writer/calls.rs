@@ -1,4 +1,4 @@
-//! Shows the calls of a student's nodes on the web page, which has one column of lines per node, called a *lane*.
+//! Shows the calls of a student's nodes on the web page.
 //!
 //! A call usually gets two lines, with an arrow from the first to the second:
 //!

@@ -1,12 +1,11 @@
-//! Converts the events of a student's nodes into lines for the web page. The page shows one column of lines per node,
-//! called a *lane*. The submodule `calls` writes the lines for calls, and this file those for all other events.
+//! Converts the events of a student's nodes into lines for the web page. The submodule `calls` writes the lines for
+//! calls, and this file those for all other events.
 //!
 //! A line is a `TapeLine`: a text, and JSON members whose names the page's JavaScript defines. `kind` is the type of
 //! the line. Depending on the kind, the text to display is in `call` or in `text`. `words` is the log entry that a call
 //! carries, or empty.
 //!
-//! The page draws arrows from causes to effects. A cause lists *keys* in the member `shows`, and an effect in `needs`.
-//! A key is a name, such as `start of node_1`, with a range of times. `page/causes.rs` explains when two keys match.
+//! The page draws arrows from causes to effects. `page/causes.rs` explains the keys that link them.
 //!
 //! There are three kinds of time:
 //! - `at` is the time of an event in the history, in seconds since the start of the run.
@@ -226,7 +225,7 @@ impl PageWriter {
         self.start_time + Duration::from_secs_f64(at)
     }
 
-    /// A *sample* is a recorded reading of a node's own clock. Only nodes in virtual time have such a clock.
+    /// Only nodes in virtual time have a clock of their own, and thus samples.
     fn is_virtual_time(&self) -> bool {
         self.clocks.has_samples()
     }

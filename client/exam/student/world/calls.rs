@@ -2,8 +2,7 @@
 //! calls and responses, records each in the history, and hands it to `delivery.rs`. It also makes the calls that come
 //! from outside the cluster: from the client, or from `Caller::Examiner`, which is the autograder or a test script.
 //!
-//! The *caller* is the side that has opened a connection, and the *callee* is the other side. Each node has its own
-//! simulated clock, and a `LocalTime` is a time on that clock.
+//! Each node has its own simulated clock, and a `LocalTime` is a time on that clock.
 
 use raft_lab::http::xml_rpc::{MethodCall, MethodResponse, Value};
 use raft_lab::text::escape_free_text;

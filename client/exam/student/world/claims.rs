@@ -1,8 +1,7 @@
-//! Parses and checks *claims* about a student's nodes. A claim is an assertion in a test script, such as `see 1:
-//! request_vote(1, 2) = True`. A `see` claim requires a match, and a `never` claim forbids one.
+//! Parses and checks claims about a student's nodes, such as `see 1: request_vote(1, 2) = True`.
 //!
-//! Most claims are matched against the *trace*, which has one line for each call, response and printed line so far.
-//! A line looks like `00:00:07.100 node_1 request_vote(1, 1)`. Its *source*, here node_1, is a node or the client.
+//! Most claims are matched against the trace so far (`player.rs`). A line looks like
+//! `00:00:07.100 node_1 request_vote(1, 1)`. Its *source*, here node_1, is a node or the client.
 
 use std::sync::Arc;
 

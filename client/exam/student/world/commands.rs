@@ -1,6 +1,5 @@
-//! Executes the commands of a *story* on a student's virtual-time nodes. A story is a script with one
-//! command per line, such as `crash 1`. A command that is impossible in the current state, or that the
-//! assignment has no equivalent for, is rejected with a reason.
+//! Executes the commands of a story on a student's virtual-time nodes. A command that is impossible in the current
+//! state, or that the assignment has no equivalent for, is rejected with a reason.
 
 use raft_lab::http::xml_rpc::Value;
 use raft_lab::play::{Instruction, Members, MessageSelection, network};

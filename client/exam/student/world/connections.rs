@@ -1,7 +1,7 @@
 //! Defines the simulated connections between a student's virtual-time nodes, and the messages that they carry.
 //!
 //! The *caller* opens a TCP connection to the *callee*. The bytes from each side are buffered until they form a
-//! complete message. The message is then *in flight* until it is delivered or dropped.
+//! complete message. The message is then in flight until it is delivered or dropped.
 
 use std::collections::VecDeque;
 

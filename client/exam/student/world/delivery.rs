@@ -1,5 +1,5 @@
-//! Delivers or drops the messages between a student's virtual-time nodes. A script of commands, called a *story*,
-//! controls the nodes. A message stays in flight until the story delivers it, drops it, or lets time pass.
+//! Delivers or drops the messages between a student's virtual-time nodes. A message stays in flight until a story
+//! delivers it, drops it, or lets time pass.
 //!
 //! A node's process learns of the outcome through one-line commands, which the Python package `held` handles. They
 //! refer to a connection by the number of the process's own end.
@@ -16,8 +16,7 @@ use crate::exam::student::history::{Caller, NodeState, RunEvent};
 use crate::exam::student::http_message::HttpMessage;
 
 impl World {
-    /// Puts the message in flight, so that it is due in the next round of 10 ms. Drops it if its *link*, the direction
-    /// from its sender to its receiver, is cut.
+    /// Puts the message in flight, so that it is due in the next round of 10 ms. Drops it if its link is cut.
     pub fn send(&mut self, mut message: InFlightMessage) -> Result<(), StoryError> {
         self.counters.last_id += 1;
         message.id = self.counters.last_id;
@@ -107,7 +106,7 @@ impl World {
         self.enqueue_bytes(message.to, pid, &message.bytes);
     }
 
-    /// Replies on behalf of a stub, which is a fake node with fixed replies.
+    /// Replies on behalf of a stub.
     fn send_stub_response(&mut self, message: &InFlightMessage, behaviour: StubBehaviour) -> Result<(), StoryError> {
         let Some(recorded_call) = self.history.call_mut(message.call_number) else { return Ok(()) };
         // A log entry is a non-empty string.

@@ -1,7 +1,6 @@
-//! Limits the messages, output and run time of a *story*, and aborts the story if it exceeds a limit. A story is a
-//! script that runs a student's virtual-time nodes.
+//! Limits the messages, output and run time of a story, and aborts the story if it exceeds a limit.
 //!
-//! Run time is measured in *turns*. In one turn, one process runs until all its threads are blocked.
+//! Run time is measured in turns (`scheduler.rs`).
 
 use super::{Limits, MB, StoryError, World, abort_run};
 

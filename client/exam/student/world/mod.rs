@@ -1,6 +1,6 @@
-//! Runs a student's Python file as a cluster of *virtual-time nodes*, under the control of a *story*. A story is a
-//! script of commands such as `crash 1`. Time advances only on a command, and each message stays in flight until the
-//! story delivers or drops it. The same story therefore always produces the same run.
+//! Runs a student's Python file as a cluster of *virtual-time nodes*, under the control of a story. Time advances only
+//! on a command, and each message stays in flight until the story delivers or drops it. The same story therefore always
+//! produces the same run.
 //!
 //! There are three kinds of time, all in seconds:
 //! - Each node has its *own clock*, so that a story can fire the timers of a single node.
@@ -63,7 +63,7 @@ use crate::terminal::output::Failure;
 /// that thousands of lines do not noticeably advance the time.
 const MIN_EVENT_GAP_SECONDS: f64 = 1e-6;
 const ROUND_SECONDS: f64 = 0.01;
-/// The length of a *tick*. A node that is starting or has an unanswered call gets extra time, one tick at a time.
+/// The length of a tick. A node that is starting or has an unanswered call gets extra time, one tick at a time.
 const TICK_SECONDS: f64 = 0.05;
 /// The index of the main process in [`VirtualTimeNode::processes`].
 const MAIN_PROCESS: usize = 0;

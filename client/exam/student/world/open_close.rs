@@ -1,8 +1,8 @@
 //! Opens and closes the simulated TCP connections between a student's nodes. A node must see what it would see in a
 //! container: the name of a stopped node is unknown, and a closed port refuses.
 //!
-//! The *caller* opens a connection to the *callee*. A node's process learns of these events through one-line commands,
-//! which refer to the connection by the number of the process's own end.
+//! A node's process learns of these events through one-line commands, which refer to the connection by the number of
+//! the process's own end.
 
 use raft_lab::types::NodeId;
 
@@ -52,7 +52,6 @@ impl World {
         let Some(port) = port else { return ConnectOutcome::KnownName };
 
         let is_listening = match state {
-            // A stub is a fake node with fixed replies.
             NodeState::Stub(_) => port == REQUIRED_PORT,
             // A server on localhost can be reached only by its own node.
             NodeState::LocalhostOnly if port == REQUIRED_PORT && caller != target => false,

@@ -1,7 +1,6 @@
 //! Plays stories against a student's Python file, for both the web page and `client play FILE.py`.
 //!
-//! A *story* is a script of commands such as `crash 1`, and a *claim* is an assertion in a story. The *trace* of a run
-//! has one line for each command, claim, call and printed line.
+//! The *trace* of a run has one line for each command, claim, call and printed line.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -35,7 +34,7 @@ const MAX_MESSAGE_CHARS: usize = 160;
 /// The results of the story so far.
 #[derive(Default)]
 pub struct StoryResults {
-    /// The lines of the trace, each with its *step*: the number of the story line that produced it, starting at 1.
+    /// The lines of the trace, each with its step: the number of the story line that produced it, starting at 1.
     pub trace: Vec<(usize, TapeLine)>,
     /// All messages, including those that are no longer in flight.
     message_log: MessageLog,
@@ -247,7 +246,7 @@ impl Player for StudentPlayer {
         STUDENT_STORIES
     }
 
-    /// A level is a story with a goal that the user must reach. There are none for a student's nodes.
+    /// A student's nodes have no levels.
     fn levels(&self) -> &'static [stories::NamedStory] {
         &[]
     }

@@ -1,8 +1,8 @@
 //! Handles what a process of a student's node reports while it runs in virtual time: its output, its use of the
 //! network, and its child processes.
 //!
-//! `scheduler.rs` lets a process run for one *turn*. The turn ends when the process exits, or reports that it is
-//! *idle*, which means that all its threads are blocked.
+//! A process's turn (`scheduler.rs`) ends when it exits, or reports that it is *idle*, which means that all its threads
+//! are blocked.
 
 use raft_lab::text::escape_free_text;
 use raft_lab::types::NodeId;

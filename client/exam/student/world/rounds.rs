@@ -1,7 +1,6 @@
 //! Advances the virtual time of all the student's nodes together.
 //!
-//! The cluster has a *shared clock*, which advances in *rounds* of 10 ms. In a round, the messages that are due are
-//! delivered, and the nodes that have work run.
+//! In a round, the messages that are due are delivered, and the nodes that have work run.
 //!
 //! Each node also has its own clock, which gets ahead of the shared clock when the node runs alone, for example on the
 //! `timer` command. The node keeps this lead, its `clock_offset`, while the shared clock advances.

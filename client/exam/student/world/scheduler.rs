@@ -1,7 +1,7 @@
 //! Advances the clock of a student's node, and lets its processes run in an order that is the same in every run.
 //!
-//! In virtual time, each node has its own clock, and runs only when a test script (a *story*) tells it to. A node is
-//! usually one process, but has several if the student uses `multiprocessing` or `os.fork`.
+//! In virtual time, each node has its own clock, and runs only when a story tells it to. A node is usually one process,
+//! but has several if the student uses `multiprocessing` or `os.fork`.
 //!
 //! What arrives for a waiting process is queued in its *inbox*. In one *turn*, the process gets its inbox and a
 //! deadline. It may fire its timers up to that deadline, and then reports that all its threads are blocked.
