@@ -218,8 +218,7 @@ for path in glob.glob('/files/good.py') + glob.glob('/out/**/good.py', recursive
     let hint = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
     let (command, _) = hint.unwrap_or_else(|| panic!("{report}"));
     assert!(docs[0].contains(&format!("{command} node_JaneDoe.py\n")), "{command}");
-    // The image must also support `client play FILE.py`. That command drives a student's node with a text script, which
-    // is called a story.
+    // The image must also support `client play FILE.py`. That command drives a student's node with a story.
     let story =
         "lab 3\\nvote 1 5 2\\nvote 1 5 3\\nsee 1: request_vote(5, 2) = True\\nnever 1: request_vote(5, 3) = True\\n";
     let play_args = "-v \"${PWD}/handed-in:/files:ro\" --entrypoint client raft-lab-exam play";

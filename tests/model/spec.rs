@@ -4,9 +4,9 @@
 //! votes, so it could vote twice in a term, and give that term two leaders. It has also forgotten its entries, so it
 //! could help to elect a leader that lacks a committed entry.
 //!
-//! Each *disk* (data directory) therefore has an ID, which the node presents in its *hello*, the first line of each
-//! connection. The log *registers* one disk for each node, and a node is *trusted* only with that disk. To *readmit* a
-//! node, an operator makes the leader append a Readmit entry, which registers the new disk once it is committed.
+//! Each disk therefore has an ID, which the node presents in its hello (`src/trust/mod.rs`). The log registers one disk
+//! for each node, and a node is trusted only with that disk. To readmit a node, an operator makes the leader append a
+//! Readmit entry, which registers the new disk once it is committed.
 //!
 //! For example, node_3 loses disk A, and restarts with disk B. Its peers ignore it. The leader appends the Readmit 7@2
 //! (index 7, term 2), and a majority without node_3 commits that entry. From then on, node_3's acknowledgements count
@@ -23,7 +23,7 @@
 //! - Snapshots, reads, disks that lose only some entries, restores from backups, and the disks of other clusters.
 //! - The start of a cluster. Here, the first entry has registered each node's first disk before the first move.
 //! - Timers, pre-vote and liveness. Any node may start an election at any time.
-//! - Denied votes, rejected entries, and *refusals*, which tell a node that it is not trusted. They can only raise a
+//! - Denied votes, rejected entries, and refusals, which tell a node that it is not trusted. They can only raise a
 //!   term, lower a matchIndex, or make a node step down and stop voting.
 //! - Batches and syncs. Here, a node handles one message at a time, and stores each change at once. A real leader sends
 //!   entries before it has stored them, and can lose them in a crash.
@@ -47,9 +47,9 @@ pub enum Rule {
     /// grants votes. Its peers' use of this rule keeps those votes from counting.
     /// [`is_right_disk`](../../src/trust/rules.rs)
     IgnoreUnregisteredDisk,
-    /// While a node's Readmit is *pending* (in the log, but not known to be committed), its new disk is still ignored.
-    /// So a majority without that node must commit the Readmit. In later terms, only a candidate with the Readmit and
-    /// all earlier entries can win, and it ignores the lost disk's votes. So what that disk held no longer matters.
+    /// While a node's Readmit is pending (in the log, but not known to be committed), its new disk is still ignored. So
+    /// a majority without that node must commit the Readmit. In later terms, only a candidate with the Readmit and all
+    /// earlier entries can win, and it ignores the lost disk's votes. So what that disk held no longer matters.
     /// [`check_disk`](../../src/trust/registry.rs)
     IgnoreNewDiskWhilePending,
     /// While a node's Readmit is pending, its old disk is ignored too. The Readmit may be committed already, and the

@@ -1,7 +1,7 @@
 //! The result of a power loss, and the check that a node recovers from it.
 //!
-//! A [`Crash`] has an *image*, which is the files on the disk after the power loss, and the states that the node may
-//! recover from them. States are compared by their *summary*, which is one line of text.
+//! A [`Crash`] has an image, and the states that the node may recover from it. States are compared by their *summary*,
+//! which is one line of text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;

@@ -84,8 +84,8 @@ impl Disk {
     }
 }
 
-/// Keeps two versions of each [`Inode`] (file or directory) below `dir`. The *cached* version is what the real one has
-/// now, and the *durable* version is what it had at its last sync.
+/// Keeps two versions of each [`Inode`] (file or directory) below `dir`. These are the cached and the durable version
+/// (`moment.rs`).
 struct Model {
     dir: TempDir,
     inodes: BTreeMap<InodeId, Inode>,

@@ -109,8 +109,8 @@ impl Node {
         self.append(wal, &[record])
     }
 
-    /// Takes a snapshot through `index`, in three steps: *rotate* (continue the log in a new file), write the snapshot
-    /// to a temporary file, and *publish* that file (rename it, and delete the files that it replaces).
+    /// Takes a snapshot through `index`, in three steps: rotate the log, write the snapshot to a temporary file, and
+    /// publish that file.
     ///
     /// Appends an entry after the first step, because a real node keeps working while it writes a snapshot.
     pub fn take_snapshot(&mut self, wal: &mut Wal, index: u64) -> Result<(), DiskError> {

@@ -1,7 +1,6 @@
 //! Breadth-first search for the shortest story that reaches a goal or violates a safety property of Raft.
 //!
-//! A *story* is a script of commands such as `timer 1`. Its length is counted in *moves*: timer firings, message
-//! deliveries, crashes, restarts and client requests.
+//! The length of a story is counted in moves.
 //!
 //! The visited states form a tree, which stores only the moves between them. Each pass of the search walks down from
 //! the root, rebuilds the states of the deepest level by replaying the moves, and adds the next level.
@@ -43,8 +42,8 @@ pub fn search(story: &str, bounds: Bounds) -> Result<SearchResult, String> {
     }
     let initial_state = SearchState::new(ClusterState::from_cluster(&cluster), history);
 
-    // States that differ only by a *permutation*, a renumbering of the nodes, get the same *canonical* hash. The ids of
-    // the nodes' data directories also stand for nodes, so a permutation must know these ids.
+    // States that differ only by a permutation get the same *canonical* hash. The ids of the nodes' data directories
+    // also stand for nodes, so a permutation must know these ids.
     let disks: Vec<u64> = cluster.nodes.values().map(|node| node.config.disk.0).collect();
     let goal = SearchGoal::from_story(story, cluster.members())?;
     let problem = Problem { bounds, goal, permutations: Permutation::all(&disks) };

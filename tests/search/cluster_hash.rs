@@ -43,9 +43,9 @@ impl ClusterState {
 
     /// Returns true if the message's round began after the follower last acknowledged a new entry.
     ///
-    /// The *round* is a counter of the leader, which each AppendEntries carries and each reply echoes. Suppose that a
-    /// follower acknowledges entry 5, and the leader then receives a rejection of entry 5. If the rejection has an old
-    /// round, it may only have been delayed. If it has a new round, the follower has lost the entry.
+    /// Suppose that a follower acknowledges entry 5, and the leader then receives a rejection of entry 5. If the
+    /// rejection has an old round (`src/raft/reads.rs`), it may only have been delayed. If it has a new round, the
+    /// follower has lost the entry.
     fn has_new_round(&self, envelope: &Envelope) -> bool {
         // Without a bug, a follower keeps an acknowledged entry for the rest of the term.
         if self.bug.is_none() {

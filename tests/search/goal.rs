@@ -1,7 +1,7 @@
 //! The goal at which the state-space search stops: a violation of a safety property, or certain lines in the output
 //! that the nodes print.
 //!
-//! Goals are read from the `goal` lines of a *story*, a script for a simulated cluster:
+//! Goals are read from the `goal` lines of a story:
 //!
 //! ```text
 //! goal see t2 LEADER STATE
@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Each line is one *step*, and the steps must be completed in order. The number counts the moves of the shortest
-//! solution, and is not used here. The text after `see` is a *claim*: a pattern for a line that a node must print.
+//! solution, and is not used here.
 
 use super::hashing::Permutation;
 use crate::event::Event;

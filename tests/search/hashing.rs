@@ -49,7 +49,7 @@ pub fn tagged(tag: u64, value: u64) -> u64 {
 pub struct Permutation {
     /// The new ids of node_1, node_2 and so on.
     pub new_ids: Vec<u64>,
-    /// The ids of the nodes' *disks* (data directories), in the same order.
+    /// The ids of the nodes' disks, in the same order.
     pub disks: Vec<u64>,
 }
 
@@ -122,7 +122,7 @@ impl Permutation {
         match command {
             Command::Noop => 0,
             Command::Append { text, .. } => self.encode_appended_text(text),
-            // A leader *registers* the cluster id and the nodes' disk ids with this command.
+            // A leader registers the cluster id and the nodes' disk ids with this command.
             Command::RegisterDisks(registration) => {
                 let cluster = self.encode_cluster(registration.cluster);
                 let nodes = self.encode_node_set(registration.disks.keys());

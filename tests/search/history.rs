@@ -1,6 +1,5 @@
 //! Records the leaders and committed entries along one path of the state-space search, and checks the safety properties
-//! that involve more than one node (Figure 3 of the Raft paper). A *path* is a sequence of moves, such as message
-//! deliveries and crashes.
+//! that involve more than one node (Figure 3 of the Raft paper).
 //!
 //! The history decides which later states are violations. So it is part of the hash by which the search recognizes a
 //! state that it has already visited.

@@ -1,9 +1,8 @@
 //! Exhaustive search over all stories up to a given number of moves. The tests check that no story violates a safety
 //! property of Raft, and that each level states its true minimum number of moves.
 //!
-//! A *story* is a script of commands for a simulated cluster. For example, `lab 3` creates three nodes, and `timer 1`
-//! fires the timer of node 1. A *level* is a puzzle: a story with goals for the player to reach. A *move* is a timer
-//! firing, a message delivery, a crash, a restart or a client request.
+//! `src/tools/play/mod.rs` explains stories and moves, and `client/stories/level.rs` levels. The search knows five
+//! moves: a timer firing, a message delivery, a crash, a restart and a client request.
 //!
 //! Any message may be delayed, lost or delivered repeatedly. The following reductions keep the number of states small:
 //!

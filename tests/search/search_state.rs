@@ -1,7 +1,6 @@
 //! One state of the state-space search: which moves it allows, what they lead to, and the hash that identifies it.
 //!
-//! A *move* is a timer firing, a message delivery, a crash, a restart or a client request. A *path* is a sequence of
-//! moves from the initial state.
+//! A *path* is a sequence of moves from the initial state.
 
 use super::cluster_state::{ClusterState, Move};
 use super::goal::{GoalProgress, SearchGoal};
@@ -45,7 +44,7 @@ impl Default for Bounds {
 pub struct Problem {
     pub bounds: Bounds,
     pub goal: SearchGoal,
-    /// All *permutations*: the ways to renumber the nodes.
+    /// All permutations of the nodes.
     pub permutations: Vec<Permutation>,
 }
 

@@ -1,5 +1,5 @@
-//! Converts the moves that the search has found into the commands of a *story*, a script that `client play` runs. For
-//! example, `Move::Timer(NodeId(1))` becomes `timer 1`.
+//! Converts the moves that the search has found into the commands of a story. For example, `Move::Timer(NodeId(1))`
+//! becomes `timer 1`.
 //!
 //! The search works on a simplified *model* of the cluster, but a story runs on the *simulator*, `VirtualCluster`. The
 //! two keep different lists of messages in flight. Both are therefore advanced side by side, to find the position of

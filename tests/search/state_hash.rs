@@ -2,8 +2,8 @@
 //! The hash covers only the fields that affect the node's future behaviour. This file is compiled as a child module of
 //! `src/raft/state.rs`, so it also has the search's other accesses to the private fields of `Raft`.
 //!
-//! Node ids are hashed through a *permutation*, a renumbering of the nodes, because the numbering does not affect
-//! behaviour. Small numbers share one `u64`, as in `(term << 8) | vote`. The shifts keep them from overlapping.
+//! Node ids are hashed through a permutation because the numbering does not affect behaviour. Small numbers share one
+//! `u64`, as in `(term << 8) | vote`. The shifts keep them from overlapping.
 //!
 //! # How to add a node field in `src/raft`
 //!
@@ -55,8 +55,7 @@ impl Raft {
         (permutation.encode_node_set(connected) << 8) | permutation.encode_node_set(self.links.keys())
     }
 
-    /// Encodes the state of an extension that detects peers that have lost their data (`src/trust`). A node *trusts* a
-    /// peer if it accepts the peer's messages. Its *identity* is the id of its cluster and the ids of the nodes' disks.
+    /// Encodes the state of an extension that detects peers that have lost their data (`src/trust`).
     fn encode_trust(&self, permutation: &Permutation) -> u64 {
         let identity = permutation.encode_identity(self.trust.identity());
 
@@ -71,9 +70,8 @@ impl Raft {
     /// Returns true if this node is the leader of `term`, and `round` began after the peer last acknowledged a new
     /// entry. `cluster_hash.rs` hashes this result instead of the round of a message.
     ///
-    /// The *round* is a counter of the leader, which each AppendEntries carries and each reply echoes. If a peer
-    /// rejects an entry that it has acknowledged, the round tells the leader whether the rejection is old and was only
-    /// delayed, or is new and proves that the peer has lost the entry.
+    /// If a peer rejects an entry that it has acknowledged, the round tells the leader whether the rejection is old and
+    /// was only delayed, or is new and proves that the peer has lost the entry.
     ///
     /// In the search, only this comparison and the replies to reads depend on rounds, so their numbers do not matter.
     /// If the peer acknowledged in round 3, rounds 4 and 5 are both new. When it next acknowledges a new entry, the
@@ -110,7 +108,7 @@ fn hash_progress(leader: &Leader, permutation: &Permutation) -> u64 {
         let is_current_round_new = u64::from(leader.round > progress.acknowledged_round);
         hasher.add((progress.acknowledged_index << 40) | (is_current_round_new << 20) | progress.commit_sent);
 
-        // The leader *probes* with one request at a time until the logs match. After that, it sends without waiting.
+        // The leader probes with one request at a time until the logs match. After that, it sends without waiting.
         hasher.add(match progress.mode {
             Mode::Probe { in_flight: false } => 0,
             Mode::Probe { in_flight: true } => 1,

@@ -1,7 +1,7 @@
 //! Simulates disk corruption in addition to the other faults. No committed entry may be lost, no node may falsely
 //! report a loss, and the cluster must make progress.
 //!
-//! Each node writes its log in *batches*, and saves the id of its last committed entry in a file named `committed`. The
+//! Each node writes its log in batches, and saves the id of its last committed entry in a file named `committed`. The
 //! simulator damages the last batch or the `committed` file of a stopped node. It also injects transient I/O errors.
 //!
 //! The simulator damages a batch only if the node can detect the damage and the cluster can repair it. So the
@@ -106,7 +106,7 @@ impl World {
     pub fn can_repair_each_other(&self, node_indexes: &[usize]) -> bool {
         let disks: Vec<&SimDisk> = node_indexes.iter().map(|node_index| &self.disks[*node_index]).collect();
         let is_on_some_disk = |id: EntryId| {
-            // A log's *base* is the last entry of its snapshot, so the entries before the base are in the snapshot.
+            // The entries before the log's base are in the snapshot.
             disks.iter().any(|disk| disk.durable.has(id) || disk.durable.base.index > id.index)
         };
         disks.iter().filter_map(|disk| disk.missing_committed_entry()).all(is_on_some_disk)

@@ -1,8 +1,8 @@
 //! Creates simulated disks that already hold data at the start of a run: those of another cluster, and those of an old
 //! release.
 //!
-//! Both differ from ordinary disks in their *identity*: the cluster id, and the disk id that is *registered* for each
-//! node. A node uses the identity to notice a peer that has lost its data, or has the data of another cluster.
+//! Both differ from ordinary disks in their identity. A node uses the identity to notice a peer that has lost its data,
+//! or has the data of another cluster.
 
 use std::collections::BTreeMap;
 

@@ -1,19 +1,17 @@
 //! Works out, from the contents of a simulated disk, which other disks its node must trust.
 //!
-//! A node that loses its disk forgets its votes and its entries, so its peers must not treat it as the same voter.
-//! Each disk therefore has a random id, and the log *registers* one disk id per node. To register a replacement, an
-//! operator has the cluster commit a Readmit entry.
+//! `src/trust/mod.rs` explains how the log registers a disk for each node, and how a Readmit entry replaces it.
 //!
 //! A `Disk` is such a registration: the disk id, and in `readmitted_by` the id of the Readmit entry. For a node that
-//! was never readmitted, `readmitted_by` is `EntryId::ZERO`. A node's *identity* is its record of the cluster id and of
-//! all registrations. It follows the committed entries, so a node that lags behind may have old registrations, or none.
+//! was never readmitted, `readmitted_by` is `EntryId::ZERO`. A node's identity follows the committed entries, so a node
+//! that lags behind may have old registrations, or none.
 
 use crate::types::{Command, Disk, EntryId, Hello, NodeId};
 
 use super::disk::SimDisk;
 
 impl SimDisk {
-    /// Returns the *hello*, with which the node must introduce itself to its peers.
+    /// Returns the hello that the node must send to its peers.
     pub fn hello(&self) -> Hello {
         let cluster = self.durable.identity.cluster;
         Hello { node: self.node, size: self.cluster_size, cluster, disk: self.claimed_registration() }

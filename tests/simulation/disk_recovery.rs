@@ -3,8 +3,7 @@
 //! A crash may lose or corrupt the data that is not synced. Recovery runs the production code on the remaining files,
 //! and checks the result against `SimDisk::durable`, the state that must survive.
 //!
-//! The log files are named `wal.1`, `wal.2` and so on. They hold *records*, such as entries and votes. `Persistent` is
-//! the state that results from these records.
+//! The log files are named `wal.1`, `wal.2` and so on. `Persistent` is the state that results from their records.
 
 use crate::disk::{self as production, Recovered};
 use crate::store::{KvStore, snapshot};
@@ -180,7 +179,6 @@ impl SimDisk {
             return true;
         }
 
-        // A log's *base* is the last entry that a snapshot has replaced.
         let starts_at_snapshot = self.newest_snapshot().is_some_and(|snapshot| snapshot.meta.last == actual.base);
         if starts_at_snapshot && expected.has(actual.base) {
             expected.compact(actual.base, actual.base_checksum);
@@ -189,7 +187,7 @@ impl SimDisk {
     }
 }
 
-/// A copy of a disk whose last batch is damaged. A *batch* is the records of one write.
+/// A copy of a disk whose last batch is damaged.
 pub struct DamagedCopy {
     pub disk: SimDisk,
     /// The last committed entry of the original disk. The copy has lost it.

@@ -1,8 +1,7 @@
 //! The faults that replace the disk of a simulated node, and the operator who repairs the cluster afterwards.
 //!
-//! A node that loses its disk forgets its votes and its entries. So the nodes *trust* only the disks whose ids are
-//! registered in the log, and exclude a node with any other disk until an operator *readmits* it. Three nodes are sure
-//! to survive the loss of only one disk at a time, so a fault of this file that would lose a second one does nothing.
+//! The nodes exclude a node with a new disk until an operator readmits it (`src/trust/mod.rs`). Three nodes are sure to
+//! survive the loss of only one disk at a time, so a fault of this file that would lose a second one does nothing.
 //!
 //! A node can get three kinds of disk:
 //!

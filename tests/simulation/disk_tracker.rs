@@ -1,8 +1,8 @@
 //! Counts votes and copies of entries for the checker, in a cluster whose nodes may lose their disks.
 //!
-//! A node that loses its disk forgets its votes and entries. So the checker counts disks instead of nodes, and only
-//! the *trusted* ones. A node's first disk is trusted from the start. A replacement becomes trusted when the cluster
-//! commits a log entry that *readmits* the node with that disk.
+//! A node that loses its disk forgets its votes and entries. So the checker counts disks instead of nodes, and only the
+//! trusted ones. A node's first disk is trusted from the start. A replacement becomes trusted when the cluster commits
+//! a log entry that readmits the node with that disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 

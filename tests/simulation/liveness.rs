@@ -9,8 +9,7 @@
 //! node starts an election only if it could win (pre-vote), and a leader that cannot reach a majority steps down
 //! (check-quorum).
 //!
-//! Earlier faults may have replaced disks. A node with a new disk has forgotten its votes and entries, so its peers
-//! do not *trust* it until an operator *readmits* it. A *foreign* disk belongs to another cluster.
+//! Earlier faults may have replaced disks. A node with a new disk is not trusted until an operator readmits it.
 
 use super::checker::{CheckResult, fail};
 use super::disk::SimDisk;

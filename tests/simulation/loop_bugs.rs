@@ -3,7 +3,7 @@
 //! The simulation records the I/O operations of each iteration of a node's main loop, and performs them afterwards.
 //! These bugs edit the recorded operations in between, so the production loop needs no test hooks.
 //!
-//! An iteration consists of *steps* of the Raft algorithm. `Operation::EndOfStep` separates their operations.
+//! An iteration consists of steps of the Raft algorithm. `Operation::EndOfStep` separates their operations.
 
 use super::bugs::Mutant;
 use super::io::{Operation, SimIo};

@@ -1,7 +1,7 @@
-//! Tests how the raft loop (a node's main loop) schedules its I/O, in simulated clusters without random faults.
+//! Tests how the raft loop schedules its I/O, in simulated clusters without random faults.
 //!
-//! A *sync* forces written data to the disk, and blocks the loop until it is done. Times are simulated microseconds,
-//! and a pair of times is a minimum and a maximum.
+//! A sync blocks the loop until it is done. Times are simulated microseconds, and a pair of times is a minimum and a
+//! maximum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -109,8 +109,8 @@ fn busy_leader_steps_down_if_it_receives_nothing() {
     assert_ne!(world.leader(), Some(leader));
 }
 
-/// With *group commit*, a leader that has many clients delays appends briefly, so that one write and one sync serve a
-/// whole *batch* of them.
+/// With group commit, a leader that has many clients delays appends briefly, so that one write and one sync serve a
+/// whole batch of them.
 #[test]
 fn appends_that_arrive_during_a_group_commit_share_one_step() {
     // With few clients, the leader does not use group commit.

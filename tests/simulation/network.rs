@@ -1,7 +1,7 @@
 //! The simulated network between the nodes: cut links, and the loss, duplication and delay of messages.
 //!
-//! A *link* is one direction between two nodes. This module only decides whether and when a message arrives.
-//! `messages.rs` delivers it. A node given as a `usize` is a zero-based index: 0 is node_1.
+//! This module only decides whether and when a message arrives. `messages.rs` delivers it. A node given as a `usize` is
+//! a zero-based index: 0 is node_1.
 
 use std::ops::Range;
 

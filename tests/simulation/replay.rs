@@ -7,7 +7,7 @@
 //! The checker compares a node with the history of the cluster. That works only if the node's disk is *checkable*,
 //! which two kinds of disk are not:
 //!
-//! - A *foreign* disk belongs to another cluster. The node's log output and its clients' results are dropped.
+//! - A foreign disk has another cluster's history. The node's log output and its clients' results are dropped.
 //! - A disk *from a backup* has lost part of the history. `copies.rs` has separate checks for it.
 
 use super::checker::{CheckResult, fail};
@@ -172,8 +172,8 @@ impl World {
         self.checker.on_commit_line(raft, span, &self.disks)
     }
 
-    /// Sets `applied` from a line that the node prints. The *store*, which is the node's state machine, cannot tell the
-    /// value during a replay: it has already applied the entries of the whole iteration.
+    /// Sets `applied` from a line that the node prints. The store cannot tell the value during a replay: it has already
+    /// applied the entries of the whole iteration.
     fn track_applied_index(&mut self, node_index: usize, event: &Event) {
         let node = &mut self.nodes[node_index];
         match &event.kind {
@@ -227,8 +227,7 @@ impl World {
             self.checker.check_store(node.id, state_machine)?;
         }
 
-        // The node's *identity* is the cluster id and the disk id of each member. It must follow from the committed
-        // log, and `hello`, with which the node introduces itself to its peers, must match the identity on its disk.
+        // The node's identity must follow from the committed log, and `hello` must match the identity on its disk.
         self.checker.check_identity(node.id, node.applied, raft.identity())?;
         if io.hello != Some(disk.hello()) {
             return fail("identity follows the log", format!("{:?} differs from {:?}", io.hello, disk.hello()));

@@ -1,8 +1,7 @@
 //! Simulates a node's background threads, which write and verify snapshots, and send and store snapshot chunks.
 //!
-//! A *chunk* is the part of a snapshot file that one InstallSnapshot message carries (§7). A job that takes time has
-//! two functions. For example, `schedule_send_chunk` runs when the node's main loop starts the job, and `send_chunk`
-//! does the work after a random delay.
+//! A job that takes time has two functions. For example, `schedule_send_chunk` runs when the node's main loop starts
+//! the job, and `send_chunk` does the work after a random delay.
 //!
 //! Writing, verifying and receiving a snapshot go wrong at random, all with the probability `snapshot_failure_rate`.
 //! The node is told so in a [`Report`]. The methods return an error only if a check has found a bug.

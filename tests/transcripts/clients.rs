@@ -1,8 +1,7 @@
-//! The transcript commands that send client requests. A transcript is a test script for a simulated cluster, and
-//! `tests/transcripts/mod.rs` describes each command.
+//! The transcript commands that send client requests. `mod.rs` describes each command.
 //!
-//! A client with a *session* numbers its requests, so that the cluster can recognize a repeated one. The output shows
-//! each reply after a *label* that describes the request. For request 5 of session A, the label is `A 5 "x"`:
+//! The output shows each reply after a label that describes the request. For request 5 of session A, the label is
+//! `A 5 "x"`:
 //!
 //! ```text
 //! node_1 answers A 5 "x": session-expired

@@ -168,8 +168,8 @@ fn falsify_snapshot(kind: EventKind) -> Vec<NamedKind> {
     facts
 }
 
-/// A *span* is the entries of an APPEND or COMMIT line: `2@1 "a"`, or `2@1..9@1 8 entries "a" … "h" sum=1f3c09aa`. In
-/// the second example, "a" is `first_text` and "h" is `last_text`.
+/// A span is `2@1 "a"`, or `2@1..9@1 8 entries "a" … "h" sum=1f3c09aa`. In the second example, "a" is `first_text` and
+/// "h" is `last_text`.
 fn falsify_span(span: &Span) -> Vec<(&'static str, Span)> {
     let mut spans = Vec::new();
 

@@ -1,7 +1,7 @@
 //! Tests the inputs that a transcript cannot inject, because the decoder or the handshake rejects them first. A program
 //! that uses the library with its own transport can still pass them to `Raft::step`.
 //!
-//! A transcript is a test script for a simulated cluster. These tests use its commands (`mod.rs`) for their setup.
+//! These tests use the transcript commands (`mod.rs`) for their setup.
 
 use super::commands::Interpreter;
 use crate::raft::ready::Input;

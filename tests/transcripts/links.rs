@@ -1,8 +1,4 @@
-//! The transcript commands for messages and links. A transcript is a test script for a simulated cluster, and
-//! `tests/transcripts/mod.rs` describes each command.
-//!
-//! A *link* such as `1->2` carries messages in one direction. A message stays *in flight* on its link until a command
-//! delivers or removes it.
+//! The transcript commands for messages and links. `mod.rs` describes each command.
 
 use super::commands::Interpreter;
 use crate::play::Direction;
@@ -172,7 +168,7 @@ pub fn format_message(envelope: &Envelope) -> String {
 }
 
 /// Adds `round=0` to an AppendEntries line that has no `round` field, so that a transcript can omit the field when it
-/// injects a message with the `say` command. The *round* is a counter of the leader, which the reply echoes.
+/// injects a message with the `say` command.
 fn with_default_round(line: &str) -> String {
     let mut line = line.to_string();
     if line.starts_with("append-entries") && !line.contains(" round=") {

@@ -1,5 +1,4 @@
-//! Formats the output of transcript commands: log lines, replies to clients, and the state of the nodes. A transcript
-//! is a test script for a simulated cluster.
+//! Formats the output of transcript commands: log lines, replies to clients, and the state of the nodes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -220,7 +219,6 @@ fn split_first_column(text: &str) -> (&str, &str) {
     (column, rest.trim_start())
 }
 
-/// A *record* is one change to a node's persistent state.
 fn format_record(record: &Record) -> String {
     match record {
         Record::Vote { term, voted_for: Some(node) } => format!("t{term} with the vote for {node}"),

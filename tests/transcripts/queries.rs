@@ -1,6 +1,5 @@
 //! The transcript commands that ask a node about its own state: its `Raft` algorithm and its `KvStore`, the state
-//! machine. They call the functions that a real node calls. A transcript is a test script for a simulated cluster, and
-//! `tests/transcripts/mod.rs` describes each command.
+//! machine. They call the functions that a real node calls. `mod.rs` describes each command.
 
 use super::commands::Interpreter;
 use crate::raft::Raft;

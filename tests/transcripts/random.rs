@@ -1,5 +1,5 @@
-//! Fuzzes `client play`, which runs a story on a simulated cluster. A story is a script of commands such as `crash 1`.
-//! No random story may cause a panic or violate a safety property of Raft.
+//! Fuzzes `client play`, which runs a story on a simulated cluster. No random story may cause a panic or violate a
+//! safety property of Raft.
 
 use std::collections::BTreeMap;
 

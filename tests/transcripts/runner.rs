@@ -1,5 +1,4 @@
-//! Runs a transcript, and compares its actual output with the expected output. A transcript is a text file of commands
-//! (`> timeout 1`), each followed by its expected output.
+//! Runs a transcript, and compares its actual output with the expected output.
 
 use std::fs;
 use std::panic::{self, AssertUnwindSafe};

@@ -19,16 +19,15 @@ pub fn violated_properties(events: &[Event]) -> Vec<Property> {
     let name_in_reports = "story.log";
     reader.read(name_in_reports, text.as_bytes()).unwrap();
     let logs = reader.finish();
-    // A *hole* is a place where lines are missing or damaged.
     assert!(logs.holes.is_empty(), "{:?}", logs.holes);
 
     let verdicts = check_properties(&logs).verdicts.into_iter();
     verdicts.filter(|(_, verdict)| matches!(verdict, Verdict::Violated(_))).map(|(property, _)| property).collect()
 }
 
-/// A real node logs a PEER line when it connects to a peer, with the id of the peer's *disk* (its data directory).
-/// `client verify` tells from these ids which processes belong to one cluster. The simulated nodes do not log their
-/// connections. So whenever a node starts, this function adds a PEER line for both ends of each of its connections.
+/// A real node logs a PEER line when it connects to a peer, with the id of the peer's disk. `client verify` tells from
+/// these ids which processes belong to one cluster. The simulated nodes do not log their connections. So whenever a
+/// node starts, this function adds a PEER line for both ends of each of its connections.
 fn with_peer_lines(events: &[Event]) -> Vec<Event> {
     let mut all_events = Vec::new();
     let mut last_events: BTreeMap<NodeId, &Event> = BTreeMap::new();
@@ -63,8 +62,7 @@ fn connected_event(last_event: &Event, peer: NodeId, peer_disk: DiskId) -> Event
     Event { kind, ..last_event.clone() }
 }
 
-/// Formats the events as a node does. Each line ends with a *mark*, which consists of a line number and a checksum.
-/// `client verify` finds holes by the marks.
+/// Formats the events as a node does. `client verify` finds holes by the marks.
 fn format_log_output(events: &[Event]) -> String {
     let mut markers: BTreeMap<NodeId, Marker> = BTreeMap::new();
     let mut text = String::new();

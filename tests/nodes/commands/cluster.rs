@@ -359,7 +359,7 @@ fn page_news(port: u16) -> String {
     std::io::read_to_string(connection).unwrap()
 }
 
-/// A *mark* is the line number and checksum at the end of a log line. `--marks=off` must affect only standard output.
+/// `--marks=off` must affect only standard output.
 #[test]
 fn marks_can_be_hidden_on_stdout_but_remain_in_web_ui() {
     let port = free_port();

@@ -1,5 +1,5 @@
-//! Tests the arguments of `client play`, which shows a story in the web UI. A *story* is a text script of cluster
-//! events. This file also tests the `--host` flag of `client cluster`.
+//! Tests the arguments of `client play`, which shows a story in the web UI. This file also tests the `--host` flag of
+//! `client cluster`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::Stdio;

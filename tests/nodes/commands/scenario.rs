@@ -1,8 +1,7 @@
 //! Tests `client scenario`, which runs a story on node processes. Also tests the text output of `client play`, which
 //! simulates a story.
 //!
-//! A *story* is a text script. It starts with `lab N`, which creates N nodes. It continues with commands such as `timer
-//! 1`, and assertions such as `see …` and `never …`. A *scenario* is a built-in story.
+//! `client/stories/mod.rs` explains scenarios and stories.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -1,9 +1,8 @@
 //! Tests `client verify`, which checks the nodes' saved log output against Raft's properties. Its exit code is 0
 //! (pass), 1 (violation), 2 (invalid input) or 3 (incomplete output).
 //!
-//! A *mark* is the line number and checksum at the end of a log line. The command uses the marks to find missing or
-//! altered lines, and reports each such place as a `gap`. The report also lists common situations, such as a dead
-//! leader, as `seen` or `not seen`.
+//! The command uses the lines' marks to find missing or altered lines, and reports each such place as a `gap`. The
+//! report also lists common situations, such as a dead leader, as `seen` or `not seen`.
 //!
 //! The tests of the individual checks are in `verify_checks.txt`.
 

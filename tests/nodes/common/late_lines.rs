@@ -50,8 +50,8 @@ impl TestCluster {
     /// Waits until [`TestCluster::log_lines`] has every line that the running nodes have logged so far. The call itself
     /// makes the nodes log nothing.
     ///
-    /// It asks each node for its last line, and waits until the same text is printed. The answer has a *mark* (a line
-    /// number and a checksum) and no colours, so the nodes must print their lines that way too, as they do by default.
+    /// It asks each node for its last line, and waits until the same text is printed. The answer has a mark and no
+    /// colours, so the nodes must print their lines that way too, as they do by default.
     #[track_caller]
     pub fn flush_log_lines(&self) {
         for node in self.running_nodes() {

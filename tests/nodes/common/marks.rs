@@ -1,5 +1,5 @@
-//! Adds marks to hand-written log lines. A *mark* is the line number and checksum that a node prints at the end of each
-//! log line, such as `#28njgd` here:
+//! Adds marks to hand-written log lines. A node prints a mark (`src/event/mark.rs`) at the end of each log line, such
+//! as `#28njgd` here:
 //!
 //! ```text
 //! node_1  | 11:35:42.564 node_1 t1  FOLLOWER  APPEND     7@1 "hello" from leader node_2 #28njgd

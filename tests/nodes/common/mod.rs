@@ -183,7 +183,6 @@ impl TestCluster {
         // The candidate's connections are not enough: a voter replies on its own, and drops a vote without one.
         self.wait_until_connected();
 
-        // A *fault* is a failure that a test asks a node to simulate, such as an election timeout.
         let last_faults_setting = self.settings.iter().rfind(|(name, _)| name == "FAULTS");
         let faults_enabled = last_faults_setting.is_some_and(|(_, value)| value == "on");
         if faults_enabled && self.leader().is_none() {

@@ -1,13 +1,13 @@
 //! Gives a test the output of a cluster's nodes.
 //!
-//! *Log lines* are a node's standard output, and not the entries of Raft's replicated log.
+//! Log lines are a node's standard output, and not the entries of Raft's replicated log.
 
 use raft_lab::event::mark::Mark;
 
 use super::{TestCluster, lock_lines};
 
 impl TestCluster {
-    /// Returns the node's log lines, each without its *mark*: the line number and checksum at its end.
+    /// Returns the node's log lines, each without its mark.
     ///
     /// Includes the lines from before any restart, but may lack the newest ones, which are still on their way.
     /// [`TestCluster::flush_log_lines`] waits for those.

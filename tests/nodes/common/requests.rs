@@ -32,9 +32,8 @@ impl TestCluster {
         Ok(reply.lines().map(str::to_string).collect())
     }
 
-    /// Asks the node to simulate a *fault*, such as a crash, and returns the reply line. Unlike
-    /// [`TestCluster::request`], does not wait for the node to close the connection, because the fault may pause the
-    /// node.
+    /// Asks the node to simulate a fault, such as a crash, and returns the reply line. Unlike [`TestCluster::request`],
+    /// does not wait for the node to close the connection, because the fault may pause the node.
     pub fn inject_fault(&self, node: usize, fault: &str) -> io::Result<String> {
         let mut connection = self.connect(node)?;
         connection.send(&format!("fault {fault}"))?;
@@ -86,8 +85,8 @@ impl TestCluster {
     /// Waits until every node is up and trusted.
     ///
     /// This extends the Raft paper: a node that has lost its disk has forgotten its votes and entries, so the others
-    /// must ignore it. To notice that, the cluster records the id of each node's disk, after which the node is
-    /// *trusted*. Only then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
+    /// must ignore it. To notice that, the cluster registers each node's disk, after which the node is trusted. Only
+    /// then can the cluster tolerate the loss of a disk (see `client/docs/data.md`).
     pub fn wait_until_all_nodes_trusted(&self) {
         self.wait_until_true("every node is up and trusted", || {
             (1..=self.size()).all(|node| self.reports_all_up_and_trusted(node))
@@ -127,7 +126,7 @@ impl TestCluster {
         })
     }
 
-    /// Returns the id of a new *session*. The cluster recognizes a retry by that id and a sequence number.
+    /// Returns the id of a new session.
     pub fn open_session(&self) -> String {
         self.wait_until("a session is opened", || {
             self.running_nodes().into_iter().find_map(|node| self.try_open_session(node))

@@ -212,8 +212,7 @@ fn errors_keep_their_codes() {
     assert_reply(&faults_off_cluster, 1, "fault crash", "error faults-off");
 }
 
-/// Waits until every node is up and trusted. A node is *trusted* if the cluster has registered the id of its disk. Only
-/// then can the cluster tolerate the loss of a disk.
+/// Waits until every node is up and trusted. Only then can the cluster tolerate the loss of a disk.
 fn wait_until_all_trusted(cluster: &TestCluster) {
     cluster.wait_until("every node is up and trusted", || {
         let is_ready = |node| {

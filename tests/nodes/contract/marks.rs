@@ -1,4 +1,4 @@
-//! Tests the *mark*, which is the line number and checksum at the end of a log line, and the commands that use it.
+//! Tests the marks of log lines (`src/event/mark.rs`), and the commands that use them.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;

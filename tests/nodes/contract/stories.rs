@@ -1,5 +1,4 @@
-//! Tests stored stories. A *story* is a text script that `client play` runs on a simulated cluster.
-//! A *level* is a story that poses a puzzle.
+//! Tests stored stories and levels (`client/stories/mod.rs`).
 //!
 //! Users save links that encode a whole story or name a built-in one. Those links must keep working, so a story command
 //! must never change its effect. Each link in `tests/released/links.txt` must still produce the same log lines.

@@ -260,7 +260,7 @@ fn assert_pass(nodes: &[Variant], check: &str) -> String {
 }
 
 /// Checks that a reported failure can be reproduced, and returns an error message if not. Each FAIL in the exam's
-/// report has a link that encodes a story, which is a script of commands. `client play` runs the story.
+/// report has a link that encodes a story. `client play` runs the story.
 fn find_reproduction_error(code: &str, failure_report: &str, seed: &str) -> Option<String> {
     let Some((_, link)) =
         failure_report.split_once(" play ").and_then(|(_, rest)| rest.lines().next()?.rsplit_once(' '))

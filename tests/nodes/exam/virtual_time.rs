@@ -1,5 +1,5 @@
-//! Tests `client play FILE.py -`, which runs a student's Python nodes in virtual time. The client reads a *story*, a
-//! script of commands, from stdin. For example, `lab 3` starts three nodes, and `run 4s` advances their clocks by 4 s.
+//! Tests `client play FILE.py -`, which runs a student's Python nodes in virtual time. The client reads a story from
+//! stdin. For example, `lab 3` starts three nodes, and `run 4s` advances their clocks by 4 s.
 //!
 //! A story must always give a node the same run. Each way of waiting in `waits.txt` must either follow virtual time or
 //! be reported with its line.

@@ -198,8 +198,8 @@ fn node_prints_pending_lines_before_it_exits() {
     assert_eq!(output.lines().filter(|line| line.contains(" COMMIT ") && line.contains('語')).count(), 1000);
 }
 
-/// A *mark* is the line number and checksum at the end of a log line, such as `#17zena`. `MARKS=off` removes the marks
-/// from standard output. A client that subscribes to the log lines with `watch` must still receive them.
+/// `MARKS=off` removes the lines' marks from standard output. A client that subscribes to the log lines with `watch`
+/// must still receive them.
 #[test]
 fn disabling_marks_affects_only_standard_output() -> std::io::Result<()> {
     for color in ["never", "always"] {

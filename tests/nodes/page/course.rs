@@ -1,5 +1,4 @@
-//! Follows the lessons and the guide's other stories as a student does, in the window of a laptop. A *stop* is a moment
-//! at which a story pauses to show a text.
+//! Follows the lessons and the guide's other stories as a student does, in the window of a laptop.
 
 use super::play::{SPACE, STORY_TEXT, message_symbols_are, open_story, tab_to};
 use super::stops::sentence_after;

@@ -128,7 +128,7 @@ fn forced_split_vote_and_next_election_stay_the_last_event() {
     assert_contains_in_order(&walkthrough_captions(&browser), &steps);
 }
 
-/// Each case generates its log output by running a story (a script for `client play`), so the output is deterministic.
+/// Each case generates its log output by running a story, so the output is deterministic.
 #[test]
 #[ignore = "long, needs chromedriver"]
 fn replay_shows_caption_and_walkthrough_for_last_event() {

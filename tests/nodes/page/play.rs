@@ -1,10 +1,5 @@
-//! Tests the page (the web UI) of `client play`, where the user delivers each message by hand.
-//!
-//! - A *story* is the script of commands for a run. The page stores it in the URL fragment.
-//! - A *claim* is an assertion in a story, written with `see` or `never`.
-//! - A *level* is a puzzle: a story with a goal that the user must reach in few moves.
-//! - The *ring* is the diagram of the nodes, and the *ladder* is the table of log lines.
-//! - The *verdict* is the result of the page's check of Raft's safety properties.
+//! Tests the page (the web UI) of `client play`, where the user delivers each message by hand. The page stores the
+//! story (`src/tools/play/mod.rs`) in the URL fragment.
 
 use super::*;
 

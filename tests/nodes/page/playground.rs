@@ -1,8 +1,7 @@
 //! Tests the single-file web page that the script `.ci/playground` builds. The page embeds `client` as WebAssembly, and
 //! must work offline in headless Chromium.
 //!
-//! A *story* is a script of commands for a simulated cluster, such as `timer 1`. For each story, the embedded client
-//! must produce the same output as the native `client`.
+//! For each story, the embedded client must produce the same output as the native `client`.
 //!
 //! To build the page, first run `rustup target add wasm32-wasip1`. To test an existing file instead, set
 //! `PLAYGROUND=play.html`.

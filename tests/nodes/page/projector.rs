@@ -1,5 +1,5 @@
 //! Tests that the web UI's built-in stories fit on a projector, where the browser is zoomed in and the viewport is
-//! small. A *story* is a scripted run of a cluster, which pauses to show explanations and questions.
+//! small.
 
 use super::*;
 use crate::common::sample::{sample_unless_full, test_seed};

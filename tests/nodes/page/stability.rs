@@ -286,8 +286,8 @@ fn url_updates_respect_browser_rate_limit() {
     browser.wait_until("Page.run.tape.rowOf(Page.run.view.pos - 1) === Page.run.tape.rows.length - 131");
     browser.wait_until("location.hash.startsWith(`#t=${Page.clock(Page.run.view.focus.at)}`)");
 
-    // Open a story (a scripted run), which reloads the page. The old page also has three nodes, so wait for the class
-    // `play`, which only the new page has.
+    // Open a story, which reloads the page. The old page also has three nodes, so wait for the class `play`, which only
+    // the new page has.
     browser.delay_frames();
     browser.open(&format!("{url}#lab+3"));
     browser.wait_until("document.body?.matches('.play') && globalThis.Page?.run?.state().nodes.length === 3");

@@ -1,5 +1,5 @@
-//! Takes the sentences of a built-in story from its file, so that a test does not depend on their wording. A *stop* is
-//! a moment at which a story pauses to show a sentence. A test names a stop by a command or a claim next to it.
+//! Takes the sentences of a built-in story from its file, so that a test does not depend on their wording. A test names
+//! a stop (`src/tools/play/traffic.rs`) by a command or a claim next to it.
 
 use crate::common::manual;
 

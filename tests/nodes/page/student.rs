@@ -79,8 +79,8 @@ fn page_shows_accepted_strings_and_hint_for_violation() {
     assert_no_page_errors(&browser);
 }
 
-/// `client play FILE.py` runs the file as three nodes in virtual time. The URL contains the *story*, which is the list
-/// of commands that the user has run so far.
+/// `client play FILE.py` runs the file as three nodes in virtual time. The URL contains the story that the user has run
+/// so far.
 #[test]
 #[ignore = "needs chromedriver and python3"]
 fn page_plays_student_node_and_reruns_story_when_file_changes() {

@@ -1,9 +1,8 @@
 //! Tests the caption, the sentence at the top of the web page that explains why the cluster is in its current state.
 //!
-//! The main test runs random *stories*, which are scripts of commands such as `lab 3` (start three nodes) and
-//! `crash 1`. After each command, `why.js` compares each statement in the caption with the actual state of the nodes.
-//! It does the same for the explanation of each node and entry. `WHY_SEEDS=1000` checks more stories than the default
-//! of 75.
+//! The main test runs random stories. After each command, `why.js` compares each statement in the caption with the
+//! actual state of the nodes. It does the same for the explanation of each node and entry. `WHY_SEEDS=1000` checks more
+//! stories than the default of 75.
 
 use raft_lab::text::random::Random;
 

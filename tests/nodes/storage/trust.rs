@@ -1,6 +1,6 @@
 //! Tests how node processes handle peers that they cannot trust: a second process with the same node id, and nodes that
-//! have lost their disks. Each data directory has a unique *disk id*. A node that returns with a new disk id is not
-//! trusted until an operator runs the `readmit` command.
+//! have lost their disks. A node that returns with a new disk id is not trusted until an operator runs the `readmit`
+//! command.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The mutants: deliberate bugs that the simulation must catch. They show that the simulation's checks work.
+//! The *mutants*: deliberate bugs that the simulation must catch. They show that the simulation's checks work.
 //!
 //! Many of the bugs have really occurred. The comments cite other Raft implementations by name, and raft-lab itself by
 //! commit or version.
@@ -12,8 +12,7 @@
 //! - `Name {}` replaces no method. A prefix in its comment says where the bug is injected: "Node I/O" (`loop_bugs.rs`),
 //!   "Raft state" (`planted.rs`), or "Simulator" (the simulated disk, node or client).
 //!
-//! Some bugs concern extensions of Raft. A node that loses its disk forgets its votes, so nodes *trust* only the disks
-//! that log entries have registered, and a node with a new disk must be *readmitted* by such an entry. To detect lost
+//! Some bugs concern extensions of Raft. `src/trust/mod.rs` explains how nodes detect a lost disk. To detect lost
 //! entries, each node saves the id of its last committed entry in a file named `committed`.
 //!
 //! # How to add a mutant
@@ -194,7 +193,7 @@ mutants! {
 
     /// A leader confirms a read with replies to messages that it sent before the read arrived (etcd #20418).
     ///
-    /// To confirm that it still leads, a leader sends a numbered *round* of AppendEntries. The replies echo the number.
+    /// To confirm that it still leads, a leader sends a round of AppendEntries.
     LateAckRead {
         fn read_round(&self, current_round: u64) -> u64 {
             // Correct: `current_round + 1`.
@@ -238,8 +237,7 @@ mutants! {
         }
     }
 
-    /// Node A stops voting as soon as it gets a *refusal*: a notice from node B that B expects A to have another disk.
-    /// A believes this even if it does not trust B.
+    /// Node A stops voting as soon as it gets a refusal from node B. A believes this even if it does not trust B.
     RefusalBelieved => trust {
         fn filter_untrusted(&self, message: Message, trusted: bool) -> Option<Message> {
             // Correct: drop all messages of an untrusted peer, by returning `None`.

@@ -8,8 +8,9 @@
 //! - The commit index in an AppendEntries (`sent_messages.rs`).
 //! - A write of the members' disk ids, which a node takes from committed entries (`identities.rs`).
 //!
-//! The checks of a node's internal state run only in *white-box* mode. Commits are recorded in every mode, because
-//! acknowledged writes are compared with the committed log. The first argument of `fail` is the name of a check.
+//! The checks of a node's internal state run only in white-box mode (`mutants.rs`). Commits are recorded in every mode,
+//! because acknowledged writes are compared with the committed log. The first argument of `fail` is the name of a
+//! check.
 
 use std::sync::Arc;
 

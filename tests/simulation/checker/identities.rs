@@ -1,11 +1,7 @@
 //! Checks that each node knows which disks belong to the cluster.
 //!
-//! A node that loses its disk forgets its votes and entries, so the other nodes must notice the loss. For that purpose,
-//! each disk has a random id, and log entries *register* one disk for each node. A `RegisterDisks` entry registers a
-//! node's first disk, and a `Readmit` entry registers a replacement. The first `RegisterDisks` entry also gives the
-//! cluster an id.
-//!
-//! A node's *identity* is the result of applying these entries: the cluster id and the registered disks.
+//! A `RegisterDisks` entry registers a node's first disk, and a `Readmit` entry registers a replacement. The first
+//! `RegisterDisks` entry also gives the cluster an id.
 
 use crate::raft::Raft;
 use crate::simulation::disk::SimDisk;

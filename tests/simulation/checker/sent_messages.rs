@@ -1,8 +1,8 @@
 //! Checks the messages that the nodes send to each other. These checks run only in white-box mode.
 //!
 //! A node that reports a vote or an entry before it is on disk can crash, forget it, and later contradict itself. So
-//! each message is compared with the sender's *durable* state: what it has synced, and would still have after a crash.
-//! The check "message before its record" fails if the two disagree.
+//! each message is compared with the sender's durable state. The check "message before its record" fails if the two
+//! disagree.
 //!
 //! The messages also tell the checker who has voted for whom, who leads each term, and what has been committed.
 

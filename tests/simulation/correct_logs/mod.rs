@@ -1,8 +1,7 @@
 //! Tests `client verify`, the checker for the nodes' log output. It must report no violation for a correct run, no
 //! matter how the output was saved or reformatted. If no line is lost, it must also verify every property.
 //!
-//! A *run* is the output of one cluster, and a *transformation* changes it as a user's tools might, for example by
-//! sorting or wrapping the lines. Each log line ends with a *mark*: its line number and a checksum.
+//! A *transformation* changes the output as a user's tools might, for example by sorting or wrapping the lines.
 //!
 //! `tests/transcripts/falsified_lines.rs` tests the opposite: that incorrect output is detected.
 //!
@@ -145,8 +144,7 @@ struct LineCounts {
 
 impl LineCounts {
     fn of(logs: &Logs) -> LineCounts {
-        // A *hole* is a missing or altered part of the output. A damaged line may still have parsed, and then there is
-        // a parsed line at the place of its hole.
+        // A damaged line may still have parsed, and then there is a parsed line at the place of its hole.
         let has_parsed_line = |hole: &Hole| logs.lines.iter().any(|line| line.place == hole.place());
         let damaged = logs.holes.iter().filter(|hole| matches!(hole, Hole::Changed { .. } | Hole::CutOff { .. }));
         let unparsed = damaged.filter(|hole| !has_parsed_line(hole)).count();

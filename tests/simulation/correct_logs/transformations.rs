@@ -6,8 +6,8 @@
 //! node_1  | 07:51:43.572 node_1 t0  FOLLOWER  PEER       node_3 connected: 127.0.0.1:21003 #2kqhp
 //! ```
 //!
-//! Docker Compose has added the prefix up to `|`. The last word is the *mark*: a line number and a checksum. A node
-//! prints a line with the topic START whenever its process starts.
+//! Docker Compose has added the prefix up to `|`. The last word is the mark. A node prints a line with the topic START
+//! whenever its process starts.
 
 use std::collections::BTreeMap;
 

@@ -61,7 +61,7 @@ fn fuzz_one_node(seed: u64, coverage: &mut Coverage) {
     for step_number in 0..200 {
         node.now += rng.duration(Duration::ZERO, Duration::from_secs(1));
 
-        // The log's *base* is the last entry that a snapshot has replaced, so each new snapshot raises it.
+        // Each new snapshot raises the log's base.
         let old_base = node.raft.log().base();
 
         // Of 60 steps, 1 restarts the node, 2 only take a snapshot, 3 start to delay syncs, and 12 finish them.

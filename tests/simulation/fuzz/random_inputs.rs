@@ -1,9 +1,8 @@
 //! Generates the fuzzer's inputs. Each is well-formed, but need not fit the node's state or any earlier input. Most
 //! numbers are small, so that they often match the node's log by chance. A few are the largest allowed, `MAX_NUMBER`.
 //!
-//! Some inputs concern lost data. Each data directory has a *disk id*, which a peer presents in its handshake, the
-//! [`Hello`]. A peer with an unexpected disk id is refused until an operator *readmits* it. [`Body`] and [`Input`]
-//! document all fields.
+//! Some inputs concern lost data. A peer with an unexpected disk id in its [`Hello`] is refused until an operator
+//! readmits it. [`Body`] and [`Input`] document all fields.
 
 use super::{ANY_CHECKSUM, NODE_2, NODE_3, append_command, hello};
 use crate::raft::ready::Input;

@@ -1,6 +1,6 @@
 //! Runs one `Raft` without threads, files or a network, so that a test can feed it any input.
 //!
-//! `Raft::step` does no I/O. It returns *records* to write to disk, and *effects* to perform afterwards. [`TestNode`]
+//! `Raft::step` does no I/O. It returns records to write to disk, and effects to perform afterwards. [`TestNode`]
 //! applies the records to a disk in memory, and asserts that records and effects are valid.
 
 use std::collections::BTreeSet;
@@ -77,7 +77,6 @@ impl TestNode {
         let mut node = TestNode::new(default_config());
         let meta = made_up_snapshot(index);
         node.disk.apply(Record::Vote { term: 1, voted_for: None }).expect("a valid record");
-        // A log's *base* is the last entry that a snapshot has replaced.
         node.disk.apply(Record::Base { id: meta.last, checksum: meta.checksum }).expect("a valid record");
         node.snapshot = Some(meta);
         node.restart();

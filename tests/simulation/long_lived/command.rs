@@ -1,9 +1,9 @@
 //! Keeps a long-running client command busy: gives it new requests, and passes the replies to the production code and
 //! then to the checks.
 //!
-//! A writer appends *lines* of generated text. The production queue [`Changes`] numbers them within a *session*, so
-//! that the cluster can recognise a line that is sent again. The client's `route` is the production code that chooses a
-//! node and retries. `production_client/mod.rs` performs its I/O, and calls the methods of [`World`] below.
+//! A writer appends lines of generated text. The production queue [`Changes`] numbers them within a session. The
+//! client's `route` is the production code that chooses a node and retries. `production_client/mod.rs` performs its
+//! I/O, and calls the methods of [`World`] below.
 
 use super::current_log::{CurrentLog, Line};
 use super::outcomes::CommandProgress;

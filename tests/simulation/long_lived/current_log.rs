@@ -1,5 +1,5 @@
-//! Tracks which *lines* (appended strings) the cluster has committed, so that the results of the long-running commands
-//! can be checked against them. A restore from a backup discards the newer lines, so the tracking then starts over.
+//! Tracks which lines the cluster has committed, so that the results of the long-running commands can be checked
+//! against them. A restore from a backup discards the newer lines, so the tracking then starts over.
 
 use std::borrow::Cow;
 use std::collections::HashMap;

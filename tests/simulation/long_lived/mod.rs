@@ -1,8 +1,7 @@
 //! Tests that the client's long-running commands never repeat or skip a *line*, which is one appended string.
 //!
 //! There are three such commands: `client append -` appends each line of its input to the log, `client web` appends for
-//! many users, and `client log --follow` prints the log as it grows. A writer numbers its lines within a *session*, so
-//! that the cluster can recognise a line that is sent again.
+//! many users, and `client log --follow` prints the log as it grows.
 //!
 //! This file causes the trouble. It suspends commands for longer than their timeout, kills and restarts them with
 //! `--resume`, evicts their sessions, and restores the cluster from a backup while they run. `command.rs` runs the

@@ -1,11 +1,11 @@
-//! Checks that a long-running command neither skips a *line* (an appended string) nor raises a false alarm. Each
-//! completed request is compared with the lines that the cluster really has, the [`CurrentLog`].
+//! Checks that a long-running command neither skips a line nor raises a false alarm. Each completed request is compared
+//! with the lines that the cluster really has, the [`CurrentLog`].
 //!
 //! The hard case is a restore from a backup, which removes the newest lines. If a command's last line is gone, it must
 //! exit with an error instead of continuing after the gap, unless it is a writer that cannot detect the loss. Without a
 //! restore, it must report no loss.
 //!
-//! A writer numbers its lines within a *session*. The first argument of `fail` names the check (`long_lived/mod.rs`).
+//! The first argument of `fail` names the check (`long_lived/mod.rs`).
 
 use super::command::{CommandOutcome, InputLines, InputSession, LongRunningCommand, Task, is_session_refusal};
 use super::current_log::{CurrentLog, Line};

@@ -5,12 +5,12 @@
 //! the steps that it asks for, on simulated connections. A request goes like this:
 //!
 //! 1. A `Wake` event starts the request (`short_commands.rs` or `long_lived/command.rs`).
-//! 2. `Route` finds the leader with *probes*, which are status requests on new connections (`probes.rs`).
+//! 2. `Route` finds the leader with probes (`probes.rs`).
 //! 3. `advance_client` schedules a `Request` event for that node (`node_side.rs`).
 //! 4. A `Reply` event returns the reply. A reply consists of one or more lines, and each line is an [`Answer`].
 //!
 //! The simulated timers are 100 times shorter than the production defaults, but the client's timeouts are hard-coded.
-//! So the client's clock shows *production time*, which is the simulated time multiplied by 100.
+//! So the client's clock shows production time (`profile.rs`).
 
 mod node_side;
 mod probes;
@@ -145,7 +145,7 @@ pub struct ProductionClient {
 
     /// Set if the client runs a long-running command. Otherwise it runs a short one, with the next three fields.
     pub long_command: Option<LongRunningCommand>,
-    /// The production code's queue of unacknowledged writes, which it calls *changes*.
+    /// The production code's queue of unacknowledged changes.
     changes: Changes,
     /// The same writes as in `changes`, in the form that the checker needs.
     pending_writes: VecDeque<PendingWrite>,
@@ -247,7 +247,7 @@ impl World {
             }
 
             // `tick` lets `Route` notice that the client process was suspended, so that this time does not count
-            // towards the timeout. A *mutant* is a deliberate bug, which shows that the checks work (`bugs/mod.rs`).
+            // towards the timeout.
             if self.mutant != Some(Mutant::SuspendedTimeCounts) {
                 client.route.tick(to_production_time(self.now));
             }

@@ -1,7 +1,7 @@
 //! Imitates the thread that serves a production client's connection in a node.
 //!
-//! The thread passes most requests to the *raft loop*, the node's main loop. But that loop blocks while it syncs the
-//! disk, and a client must be able to tell a slow node from a frozen one. So the thread answers some requests itself:
+//! The thread passes most requests to the raft loop. But that loop blocks while it syncs the disk, and a client must be
+//! able to tell a slow node from a frozen one. So the thread answers some requests itself:
 //!
 //! - `Status`, and `Session`, which asks for a new session id: once a sync has lasted for [`MAX_SYNC_WAIT`].
 

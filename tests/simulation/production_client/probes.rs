@@ -1,7 +1,6 @@
 //! Lets a production client find out which node leads, and whether a silent node is alive.
 //!
-//! A *probe* opens a new connection to a node and asks for its status. The production code in `Route` decides when to
-//! probe, and may keep the probe's connection for its requests.
+//! The production code in `Route` decides when to probe, and may keep the probe's connection for its requests.
 
 use super::{ClientEvent, Connection, SentRequest, Socket, UNNUMBERED};
 use crate::session::endpoints::{Probe, ProbeReply};

@@ -27,7 +27,7 @@ impl World {
         let is_read = chance_per_mille(&mut self.rng, 300);
         if is_read {
             let read = self.workload.reads.begin_read(&mut self.rng);
-            // The production code collects the lines of the reply in a *page*.
+            // The production code collects the lines of the reply in a page.
             client.pending_read = Some((IdempotentRequest::page(read.request()), read));
             return;
         }
@@ -38,7 +38,7 @@ impl World {
             // Start each written string with "caller N", so that it differs from the strings that `workload/mod.rs`
             // writes.
             let text_prefix = format!("caller {client_index}");
-            // The production code adds its own *session*, which lets the cluster recognise a write that is sent again.
+            // The production code adds its own session.
             let session = None;
             let pending_write = self.workload.new_write(&text_prefix, session, &mut self.rng);
             let change = match pending_write.command.clone() {

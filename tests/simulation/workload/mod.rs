@@ -5,9 +5,9 @@
 //! is unique. The clients record only what a user could observe: requests, replies and their times. `reads.rs` explains
 //! how this history is checked.
 //!
-//! A *session* lets a client retry safely. The client gives each write a sequence number, and the store (the replicated
-//! state machine) applies each number only once. A write is *invoked* when the client creates it, and is *pending*
-//! until it is acknowledged or abandoned. In between, it may be sent many times, each time as a new request.
+//! A client can retry safely within a session (`src/store/sessions.rs`). A write is *invoked* when the client creates
+//! it, and is *pending* until it is acknowledged or abandoned. In between, it may be sent many times, each time as a
+//! new request.
 //!
 //! The simulator calls [`Workload::wake`] to let a client send requests, and [`Workload::on_reply`] for each reply.
 

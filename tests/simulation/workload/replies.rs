@@ -1,10 +1,7 @@
 //! Handles the replies to the workload's requests: retries refused writes, and checks the results.
 //!
-//! A reply has a result from the *store*, the replicated state machine, or else it is a *refusal*: for example, the
-//! node is busy, or is not the leader. A reply that says that the outcome is unknown is also handled as a refusal.
-//!
-//! A write stays *pending* until it is acknowledged or abandoned. With a *session*, it can be resent safely, because
-//! the store recognises a retry by its sequence number.
+//! A reply has a result from the store, or else it is a *refusal*: for example, the node is busy, or is not the leader.
+//! A reply that says that the outcome is unknown is also handled as a refusal.
 
 use crate::simulation::checker::{CheckResult, Checker, fail};
 use crate::simulation::node::to_node_index;
