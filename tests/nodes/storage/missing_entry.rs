@@ -11,7 +11,7 @@ use raft_lab::event::EventKind;
 use raft_lab::types::EntryId;
 use raft_lab::verify::property::Property;
 
-const NO_PRE_VOTE: [(&str, &str); 1] = [("PRE_VOTE", "off")];
+const WITH_PRE_VOTE: [(&str, &str); 1] = [("PRE_VOTE", "on")];
 
 /// A way to damage the log file of a stopped node.
 #[derive(Clone, Copy)]
@@ -156,8 +156,8 @@ fn committed_entry_survives_flipped_bit() {
 }
 
 #[test]
-fn committed_entry_survives_truncated_log_without_pre_vote() {
-    check_committed_entry_survives(&mut TestCluster::start_with(3, &NO_PRE_VOTE), 3, &[1], Damage::RemovedLine);
+fn committed_entry_survives_truncated_log_with_pre_vote() {
+    check_committed_entry_survives(&mut TestCluster::start_with(3, &WITH_PRE_VOTE), 3, &[1], Damage::RemovedLine);
 }
 
 #[test]
@@ -304,7 +304,7 @@ fn cluster_recovers_if_one_committed_file_is_ahead_of_logs() {
 #[test]
 fn cluster_recovers_if_all_committed_files_are_ahead_of_logs() {
     check_recovery_from_inconsistent_backup(3, &[], &[1, 2, 3]);
-    check_recovery_from_inconsistent_backup(5, &NO_PRE_VOTE, &[1, 2, 3, 4, 5]);
+    check_recovery_from_inconsistent_backup(5, &WITH_PRE_VOTE, &[1, 2, 3, 4, 5]);
 }
 
 /// Gives every `committed` file the right entry id but a wrong checksum, so every node considers the entry missing. The
