@@ -106,6 +106,7 @@ fn node_reads_settings_from_flags_and_variables() {
         }
         let line = run_until_first_log_line(command);
         assert_log_line(&line);
+        assert!(line.contains("election timeout 400-800 ms, heartbeat every 100 ms, faults on"), "{line}");
         assert!(dir.path().join(data_dir).join("wal.1").exists(), "{line}");
     }
     // The node id can be a positional argument, and the data directory has a default.
