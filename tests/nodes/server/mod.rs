@@ -261,7 +261,7 @@ fn error_503_states_whether_write_may_still_commit() {
     followers.iter().for_each(|node| cluster.kill(*node));
     assert_eq!(cluster.inject_fault(leader, "timer on").unwrap(), "ok fault");
     cluster.wait_until("the leader steps down", || (cluster.status(leader)?.leader.is_none()).then_some(()));
-    assert_refused(leader, "/keys/a", "", false);
+    assert_refused(leader, "/keys/a", "no leader was found", false);
     let read_response = web.get(leader, "/keys?consistency=local").expect_status(200);
     let seconds = read_response.header("Raft-Heard-Leader-Seconds").and_then(|seconds| seconds.parse::<f64>().ok());
     assert!(
