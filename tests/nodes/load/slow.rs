@@ -52,20 +52,21 @@ fn forward(mut from: TcpStream, mut to: TcpStream, chunk_size: impl Fn() -> usiz
     let _ = to.shutdown(std::net::Shutdown::Both);
 }
 
-/// Returns the log lines in which the node became a candidate or stepped down as leader.
+/// Returns the log lines in which the node became a pre-candidate or stepped down as leader.
 fn election_lines(cluster: &TestCluster, node: usize) -> Vec<String> {
     cluster.flush_log_lines();
     cluster
         .log_lines(node)
         .into_iter()
-        .filter(|line| line.contains("-> candidate") || line.contains("leader -> "))
+        .filter(|line| line.contains("-> pre-candidate") || line.contains("leader -> "))
         .collect()
 }
 
 #[test]
 #[ignore = "long"]
 fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
-    let mut cluster = TestCluster::new_stopped(3, &[]);
+    // Without check-quorum, the leader would stay even if the follower sent no keep-alive.
+    let mut cluster = TestCluster::new_stopped(3, &[("PRE_VOTE", "on")]);
     let rate = Arc::new(AtomicU64::new(u64::MAX));
     let proxy = start_slow_proxy(cluster.address(3), &rate)?;
     for node in [1, 2] {
