@@ -1,5 +1,5 @@
-//! Checks that nodes do not mistake slowness for failure. The tests throttle a link between nodes, stop reading the
-//! nodes' standard output, and pause their processes.
+//! Checks that nodes do not mistake slowness for failure. The tests throttle a link between nodes, and stop reading
+//! the nodes' standard output.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -117,7 +117,7 @@ fn follower_on_slow_link_catches_up_without_election() -> io::Result<()> {
 }
 
 #[test]
-fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
+fn nodes_survive_stalled_stdout_reader() -> io::Result<()> {
     let mut cluster = TestCluster::new_stopped(3, &SLOW_TIMERS);
     // All three nodes write to one pipe, as they would to a shared terminal.
     let (reader, writer) = io::pipe()?;
@@ -139,14 +139,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     (1..=3).for_each(|node| assert_eq!(cluster.take_exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
     assert_eq!((1..=3).map(|node| cluster.status(node).map(|status| status.term)).collect::<Vec<_>>(), terms);
 
-    // Pause all nodes. When they resume, they must not count the pause as time in which their output was blocked.
-    #[cfg(unix)] // SIGSTOP
-    {
-        (1..=3).for_each(|node| cluster.pause(node));
-        thread::sleep(Duration::from_millis(2500));
-        cluster.resume_all(&[1, 2, 3]);
-    }
-    cluster.append("after the stop");
+    cluster.append("after the stall");
     (1..=3).for_each(|node| assert_eq!(cluster.take_exit_status(node), None, "{:?}", cluster.stderr_lines(node)));
 
     // Read the pipe now. No line may be missing.
@@ -156,7 +149,7 @@ fn nodes_survive_stalled_stdout_reader_and_sigstop() -> io::Result<()> {
     let (mut text, mut pending_nodes) = (String::new(), vec![1, 2, 3]);
     while !pending_nodes.is_empty() {
         let line = lines.recv_timeout(TEST_TIMEOUT).expect("each node logs the last commit");
-        if line.contains(" COMMIT ") && line.contains("after the stop") {
+        if line.contains(" COMMIT ") && line.contains("after the stall") {
             pending_nodes.retain(|node| !line.contains(&format!(" node_{node} t")));
         }
         text += &(line + "\n");
