@@ -1,11 +1,9 @@
 //! Reads the paginated responses of a node: the replicated log, the list of values under a key, and the list of keys.
-//! Each request returns one *page*: a line per item, and then a last line that says where the next page starts.
 //!
 //! [`PageReader`] is the entry point: it reads one page, or all pages of a list or of the keys, as a [`ResponsePage`].
 //!
 //! By default the leader serves a read. The result includes everything committed before the request, because the leader
-//! first confirms its leadership (Raft thesis §6.4). A *local read* is served from one node's own copy of the data,
-//! without a majority. The copy may be stale.
+//! first confirms its leadership (Raft thesis §6.4). A local read needs no majority, but may be stale.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,9 +1,5 @@
 //! The warnings of `client status` about nodes that have lost data.
 //!
-//! Raft assumes that a node never loses its data, so such a loss must be detected. Each node's data directory, its
-//! *disk*, has an ID that is registered in the replicated log. A node is *untrusted* if its current disk is not the
-//! registered one. Its votes then do not count until the user runs `client readmit`.
-//!
 //! Each status has a list of untrusted nodes, each with a reason. The list also serves two other purposes:
 //!
 //! ```text

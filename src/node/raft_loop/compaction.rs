@@ -1,8 +1,8 @@
 //! The raft loop's part of log compaction (§7). The loop does only the quick parts, and a *snapshot thread* writes and
 //! verifies the snapshot files. Their results come back to `on_result`. There are three sequences:
 //!
-//! - **Own snapshot.** `compact_if_due` *rotates* the log, that is, continues it in a new file. The thread writes a
-//!   snapshot, with which `publish` then replaces the older log files.
+//! - **Own snapshot.** `compact_if_due` rotates the log. The thread writes a snapshot, with which `publish` then
+//!   replaces the older log files.
 //! - **Leader's snapshot.** `on_received` offers it to the algorithm. If that accepts it, the loop calls `install` for
 //!   the disk, and then `replace_store` for the state machine (the `KvStore`).
 //! - **Repair.** `verify` has the thread check the snapshot file. If the file is corrupt, `compact_if_due` writes a new

@@ -2,8 +2,6 @@
 //!
 //! `node/os` implements it with threads, sockets and files, and `tests/simulation/io.rs` in virtual time. The loop does
 //! no other I/O, so the simulation tests the same loop that a node runs.
-//!
-//! Everything that arrives, such as a message, a request or a timer tick, waits in one queue: the loop's *inbox*.
 
 use std::time::Duration;
 
@@ -36,8 +34,8 @@ pub trait Network {
     /// If the peer has since restarted with another directory, the reply is dropped: a vote for the old process must
     /// not elect the new one. With `None`, the id is unknown, and is not checked.
     fn send(&mut self, to: NodeId, message: Message, requester_disk: Option<DiskId>);
-    /// Sets the *hello*, the line with which this node introduces itself on each connection. If it differs from the
-    /// previous hello, the peers are told. If it names a newer readmission, no earlier message may follow it.
+    /// Sets this node's hello. If it differs from the previous one, the peers are told. If it names a newer
+    /// readmission, no earlier message may follow it.
     fn set_hello(&mut self, hello: Hello);
     /// Returns whether a majority of the nodes rejects this node's connections, because its data belongs to another
     /// cluster, or because another process has its node id.
@@ -67,7 +65,7 @@ pub trait Output {
     fn pending_lines(&self) -> usize;
 }
 
-/// The write-ahead log, which stores the term, the vote and the entries as *records* in one or more files.
+/// The write-ahead log, which stores the term, the vote and the entries as records in one or more files.
 pub trait Disk {
     /// Appends records to the newest log file, and blocks until they are synced.
     fn append(&mut self, records: &[Record]) -> Result<(), DiskError>;

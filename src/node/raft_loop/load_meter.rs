@@ -10,7 +10,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub struct Load {
     /// The rate at which entries were written to the log.
     pub entries_per_second: u64,
-    /// The largest number of messages and requests that were waiting in the loop's queue, its *inbox*.
+    /// The largest number of messages and requests that were waiting in the inbox.
     pub max_inbox_len: u64,
 }
 
