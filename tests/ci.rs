@@ -139,7 +139,7 @@ fn unknown_step_is_rejected_with_the_steps_of_a_complete_run() {
 
             let stderr = String::from_utf8_lossy(&output.stderr);
             assert!(stderr.starts_with(&format!("error: no step {name:?}\n")), "{stderr}");
-            let listed = stderr.lines().filter_map(|line| line.strip_prefix("  \"")?.strip_suffix('"'));
+            let listed = stderr.lines().filter_map(|line| line.strip_circumfix("  \"", '"'));
             assert_eq!(listed.collect::<Vec<_>>(), all_steps);
         }
     }

@@ -34,7 +34,7 @@ impl Json {
             let message = "invalid UTF-8 (in PowerShell, use -ContentType 'application/json; charset=utf-8')";
             return Err(message.to_string());
         };
-        let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&text);
+        let text = text.trim_prefix(BYTE_ORDER_MARK);
 
         match Json::parse(text) {
             Ok(Json::Object(members)) => Ok(members),

@@ -52,17 +52,16 @@ impl ForegroundTerminal {
     }
 }
 
-#[cfg(target_os = "linux")]
 fn open_without_blocking() -> io::Result<File> {
-    use std::os::unix::fs::OpenOptionsExt;
+    cfg_select! {
+        target_os = "linux" => {
+            use std::os::unix::fs::OpenOptionsExt;
 
-    const O_NONBLOCK: i32 = 0o4000;
-    File::options().read(true).custom_flags(O_NONBLOCK).open("/dev/tty")
-}
-
-#[cfg(not(target_os = "linux"))]
-fn open_without_blocking() -> io::Result<File> {
-    Err(ErrorKind::Unsupported.into())
+            const O_NONBLOCK: i32 = 0o4000;
+            File::options().read(true).custom_flags(O_NONBLOCK).open("/dev/tty")
+        }
+        _ => Err(ErrorKind::Unsupported.into()),
+    }
 }
 
 impl Read for ForegroundTerminal {

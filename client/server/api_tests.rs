@@ -1,5 +1,6 @@
 //! Tests for routing, key decoding and request validation.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::*;
@@ -32,7 +33,7 @@ fn paths_are_routed_or_rejected() {
     assert_eq!(route_or_status("/keys/a%2Fb"), Ok(Route::Key("a/b".to_string())));
     assert_eq!(route_or_status("/keys"), Ok(Route::Keys));
     assert_eq!(route_or_status("/admin/status/explain"), Ok(Route::Explain));
-    assert!(matches!(route_or_status("/"), Ok(Route::Page(_))));
+    assert_matches!(route_or_status("/"), Ok(Route::Page(_)));
     for unknown in
         ["/page", "/page/", "/keys/", "/keys/a/b", "/keys/a/", "/Keys", "/admin", "/admin/status/", "*", "//keys"]
     {

@@ -111,7 +111,7 @@ mod tests {
     fn request_waits_for_its_turn_while_others_succeed() {
         let limit = RequestLimit::default();
         // A success in the future stands for a series of them.
-        let last_success = Some(Instant::now() + Duration::from_secs(60));
+        let last_success = Some(Instant::now() + Duration::from_mins(1));
         *limit.turns.lock().unwrap() = Turns { running: MAX_RUNNING - 1, last_success, ..Turns::default() };
 
         thread::scope(|scope| {

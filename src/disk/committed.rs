@@ -205,6 +205,7 @@ fn is_old_format_without_crc(rest: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::super::files_tests::sample_log;
@@ -233,7 +234,7 @@ mod tests {
         }
         for invalid in ["\n", "5@1", "5@1 8f912eb4", "5@1 8f912eb4 x\n", "5 8f912eb4\n", "\0\0\0\0"] {
             fs::write(dir.0.join(FILE_NAME), invalid).expect("a file");
-            assert!(matches!(read_without_log(&dir), (None, Some(_))), "{invalid:?}");
+            assert_matches!(read_without_log(&dir), (None, Some(_)), "{invalid:?}");
         }
     }
 
@@ -274,7 +275,7 @@ mod tests {
         writeln!(file, "7@3 {:08x}", history.checksum(7)).unwrap();
         let opened = dir.open().unwrap();
         assert_eq!(opened.committed, Some(LogPrefix { checksum: history.checksum(7), ..end(7, 3) }));
-        assert!(matches!(&opened.notes[..], [note] if note.ends_with("the log confirms entry 7@3")));
+        assert_matches!(&opened.notes[..], [note] if note.ends_with("the log confirms entry 7@3"));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Tests of a data directory that changes while it is open.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -11,7 +12,7 @@ use super::{CheckError, Wal};
 #[track_caller]
 fn assert_lost(wal: &mut Wal, how: &str) {
     let result = wal.check_files();
-    assert!(matches!(&result, Err(CheckError::Lost(error)) if error.problem.contains(how)), "{result:?}");
+    assert_matches!(&result, Err(CheckError::Lost(error)) if error.problem.contains(how));
 }
 
 #[test]
@@ -157,10 +158,7 @@ fn inconclusive_check_aborts_a_transfer_and_delays_a_write() {
     fs::rename(&lock, &moved).unwrap();
     std::os::unix::fs::symlink(&lock, &lock).unwrap();
     let result = receiver.store_chunk(&chunks(meta, &text, 50)[0]);
-    assert!(
-        matches!(&result, Ok(super::ChunkOutcome::Discarded(reason)) if reason.contains("cannot check")),
-        "{result:?}"
-    );
+    assert_matches!(&result, Ok(super::ChunkOutcome::Discarded(reason)) if reason.contains("cannot check"));
     let writer = std::thread::spawn(|| job.write_temp_file());
     std::thread::sleep(std::time::Duration::from_millis(50));
     assert!(!dir.0.join("snapshot.2.tmp").exists());

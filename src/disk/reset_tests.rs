@@ -1,5 +1,6 @@
 //! Tests which directories a reset finds, and interrupts it at each step. `tests/nodes/commands/reset.rs` has real nodes.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -73,15 +74,15 @@ fn wrong_directory_or_running_node_changes_nothing() {
 
     for name in ["empty", "runs", "old/reset.1", "program"] {
         let result = reset_in(&root, &["node_1", name]);
-        assert!(matches!(&result, Err(ResetError::NoNode(dir)) if dir.ends_with(name)), "{result:?}");
+        assert_matches!(&result, Err(ResetError::NoNode(dir)) if dir.ends_with(name));
     }
     let result = reset_in(&root, &["node_1", "node_2"]);
-    assert!(matches!(&result, Err(ResetError::Unreadable { dir, .. }) if dir.ends_with("node_2")), "{result:?}");
+    assert_matches!(&result, Err(ResetError::Unreadable { dir, .. }) if dir.ends_with("node_2"));
 
     let running = TempDir::new();
     let _node = running.open().unwrap();
     let result = reset(&[root.0.join("node_1"), running.0.clone()]);
-    assert!(matches!(&result, Err(ResetError::Running(dir)) if *dir == running.0), "{result:?}");
+    assert_matches!(&result, Err(ResetError::Running(dir)) if *dir == running.0);
 
     assert_eq!(fs::read_dir(root.0.join("node_1")).unwrap().count(), 1);
 }
@@ -92,7 +93,7 @@ fn files_of_an_interrupted_reset_are_never_overwritten() {
     create(&root, &["n/wal.1", "n/reset.tmp/wal.1"]);
 
     let result = reset_in(&root, &["n"]);
-    assert!(matches!(&result, Err(ResetError::Disk(error)) if error.problem.contains("exists")), "{result:?}");
+    assert_matches!(&result, Err(ResetError::Disk(error)) if error.problem.contains("exists"));
     assert_eq!(fs::read_to_string(root.0.join("n/reset.tmp/wal.1")).unwrap(), "n/reset.tmp/wal.1");
 }
 

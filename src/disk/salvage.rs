@@ -354,7 +354,7 @@ impl Records {
 
     /// Adds the record of a line, and returns its position. Returns `None` if the line is damaged.
     fn add_line(&mut self, line: &[u8]) -> Option<RecordPosition> {
-        let line = line.strip_suffix(b"\n").unwrap_or(line);
+        let line = line.trim_suffix(b"\n");
         let (position, text) = check_line(line).ok()?;
 
         // This record of format 1 holds no data of a client.

@@ -2,6 +2,7 @@
 //!
 //! `Opened::notes` holds the messages that startup prints for the operator.
 
+use std::assert_matches;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Cursor, Seek, SeekFrom, Write};
 use std::iter;
@@ -295,7 +296,7 @@ fn backup_in_a_subdirectory_is_reported_once() {
 
     let notes = dir.open().unwrap().notes;
     let expected = format!("the node starts empty; it does not use the log in {}", backup.display());
-    assert!(matches!(&notes[..], [note] if note.ends_with(&expected)), "{notes:?}");
+    assert_matches!(&notes[..], [note] if note.ends_with(&expected));
 
     assert_eq!(dir.open().unwrap().notes, [] as [String; 0]);
 }

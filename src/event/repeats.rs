@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// How long an error is suppressed after it is first logged. The interval doubles each time it is logged again.
 const INITIAL_INTERVAL: Duration = Duration::from_secs(10);
-const MAX_INTERVAL: Duration = Duration::from_secs(600);
+const MAX_INTERVAL: Duration = Duration::from_mins(10);
 /// The maximum number of distinct errors to track. The least recently logged one is evicted.
 const MAX_TRACKED_ERRORS: usize = 64;
 

@@ -59,7 +59,7 @@ fn has_allowed_host(head: &Head, names: &[impl Borrow<str>]) -> bool {
 
 /// Returns true for an IPv4 address, or an IPv6 address in brackets.
 fn is_ip_address(name: &str) -> bool {
-    let in_brackets = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let in_brackets = name.strip_circumfix('[', ']');
     match in_brackets {
         Some(address) => address.parse::<Ipv6Addr>().is_ok(),
         None => name.parse::<Ipv4Addr>().is_ok(),

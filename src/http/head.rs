@@ -102,7 +102,7 @@ pub fn starts_with_request_line(bytes: &[u8]) -> bool {
 
 /// Parses a complete request head: lines that end with CR LF, followed by an empty line.
 pub fn parse_head(bytes: &[u8]) -> Result<Head, HttpError> {
-    let mut lines = bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
+    let mut lines = bytes.split(|byte| *byte == b'\n').map(|line| line.trim_suffix(b"\r"));
 
     let first_line = lines.next().unwrap_or_default();
     let RequestLine { method, target, version } = parse_request_line(first_line)?;

@@ -72,7 +72,7 @@ mod tests {
     /// The clock is an hour behind after a suspend, or an hour ahead after the system clock was set back.
     #[test]
     fn resyncs_after_a_suspend_or_a_system_clock_change() {
-        let (clock, hour, second) = (Clock::start(), Duration::from_secs(3600), Duration::from_secs(1));
+        let (clock, hour, second) = (Clock::start(), Duration::from_hours(1), Duration::from_secs(1));
         for skewed_start in [clock.start_time - hour, clock.start_time + hour] {
             let mut log_clock = Clock { start_time: skewed_start, ..clock };
             log_clock.sync_with_system();

@@ -31,7 +31,7 @@ use crate::wire::client::{Answer, ErrorCode, Request};
 
 /// A request still pending after this long gets an error, and its connection is closed. This happens only on a leader
 /// without a majority, which stays leader unless check-quorum is on.
-pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+pub const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How long a request may wait for a leader that has lost its majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

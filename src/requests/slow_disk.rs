@@ -15,7 +15,7 @@ use crate::wire::client::{NodeStatus, SLOW_SYNC};
 /// and `faults`) are answered without the raft loop.
 pub const MAX_SYNC_WAIT: Duration = Duration::from_millis(100);
 /// The minimum interval between warnings about a slow sync.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
 /// The sync in progress, if any.
 #[derive(Default)]

@@ -436,7 +436,7 @@ fn read_session_line(tokens: &mut Tokens) -> Result<(ClientId, SessionState), Te
     let mut rejected_as_full = BTreeSet::new();
     while !tokens.is_empty() {
         let word = tokens.word("an answer")?;
-        let id_text = word.strip_prefix("full=").unwrap_or(word);
+        let id_text = word.trim_prefix("full=");
         let Some(id) = parse_entry_id(id_text) else {
             return Err(tokens.expected("an answer", "INDEX@TERM or full=INDEX@TERM", word));
         };

@@ -1,5 +1,7 @@
 //! Tests of the state machine: writes, size limits, pagination and client sessions.
 
+use std::assert_matches;
+
 use super::limits::*;
 use super::pages::{KeysPage, LogPage};
 use super::*;
@@ -58,7 +60,7 @@ impl Fixture {
     /// Puts an empty list under each of the keys 0, 1, 2 …, zero-padded to `width`.
     fn put_keys(&mut self, keys: usize, width: usize) {
         for key in 0..keys {
-            assert!(matches!(self.write(WriteKind::Put, &format!("{key:0width$}"), &[]), Applied::Ok(_)), "{key}");
+            assert_matches!(self.write(WriteKind::Put, &format!("{key:0width$}"), &[]), Applied::Ok(_), "{key}");
         }
     }
 
@@ -91,15 +93,15 @@ fn the_least_recently_used_session_is_evicted_and_a_retry_counts_as_use() {
     fixture.append(clients[1], 9);
     let third_index = 3;
     let newcomer = fixture.new_client(u64::MAX);
-    assert!(matches!(fixture.append(newcomer, 1), Applied::Ok(_)));
+    assert_matches!(fixture.append(newcomer, 1), Applied::Ok(_));
     assert_eq!(fixture.store.evicted_through(), third_index);
-    assert!(matches!(fixture.append(clients[0], 1), Applied::Duplicate(_)));
-    assert!(matches!(fixture.append(clients[1], 2), Applied::Ok(_)));
+    assert_matches!(fixture.append(clients[0], 1), Applied::Duplicate(_));
+    assert_matches!(fixture.append(clients[1], 2), Applied::Ok(_));
     assert_eq!(fixture.append(clients[2], 2), Applied::SessionExpired);
-    assert!(matches!(fixture.append(clients[3], 2), Applied::Ok(_)));
+    assert_matches!(fixture.append(clients[3], 2), Applied::Ok(_));
     // An evicted session was last used after its `born`, and at or before `evicted_through`. A session with
     // `born == evicted_through` therefore cannot have been evicted, and is accepted as new.
-    assert!(matches!(fixture.append(ClientId { born: third_index, nonce: 5 }, 1), Applied::Ok(_)));
+    assert_matches!(fixture.append(ClientId { born: third_index, nonce: 5 }, 1), Applied::Ok(_));
 }
 
 /// Returns how many whole entries fit on one page. The first entry always fits.
@@ -225,7 +227,7 @@ fn full_list_rejects_appends_until_replaced() {
     let mut fixture = Fixture::default();
     let long = "x".repeat(MAX_TEXT_BYTES - 1);
     for _ in 0..16 {
-        assert!(matches!(fixture.write(WriteKind::Append, "a", &[&long]), Applied::Ok(_)));
+        assert_matches!(fixture.write(WriteKind::Append, "a", &[&long]), Applied::Ok(_));
     }
     let full = |index| Applied::Full { id: EntryId::new(index, 1) };
     assert_eq!(fixture.write(WriteKind::Append, "a", &["12345678901234567"]), full(17), "one byte too many");
@@ -243,7 +245,7 @@ fn full_list_rejects_appends_until_replaced() {
     assert_eq!(fixture.write(WriteKind::Append, "b", &[""]), full(next));
     assert_eq!(fixture.list("b").map(|(values, changed)| (values.len(), changed)), Some((MAX_LIST_VALUES, next - 1)));
     for _ in 0..17 {
-        assert!(matches!(fixture.append_without_session(&long), Applied::Ok(_)), "the string log has no such limit");
+        assert_matches!(fixture.append_without_session(&long), Applied::Ok(_), "the string log has no such limit");
     }
 }
 
@@ -264,11 +266,11 @@ fn total_size_is_limited_and_shrinking_a_list_frees_space() {
     assert!(is_full(fixture.write_in_session(session, WriteKind::Put, "one more", &empty)));
     fixture.write(WriteKind::Put, "list 1", &[]);
     assert!(is_full(fixture.write_in_session(session, WriteKind::Put, "one more", &empty)), "a retry is rejected");
-    assert!(matches!(fixture.write(WriteKind::Put, "another", &empty[..MAX_VALUES - 8]), Applied::Ok(_)));
+    assert_matches!(fixture.write(WriteKind::Put, "another", &empty[..MAX_VALUES - 8]), Applied::Ok(_));
     let total =
         fixture.store.lists.iter().map(|(key, list)| memory_size(key, list.values.len(), list.bytes)).sum::<usize>();
     assert_eq!(fixture.store.memory_bytes, total);
-    assert!(matches!(fixture.append_without_session("x"), Applied::Ok(_)), "the string log is exempt");
+    assert_matches!(fixture.append_without_session("x"), Applied::Ok(_), "the string log is exempt");
 }
 
 #[test]
@@ -277,7 +279,7 @@ fn number_of_keys_is_limited() {
     fixture.put_keys(MAX_KEYS, 1);
     let result = fixture.write(WriteKind::Append, "one more", &["x"]);
     assert!(matches!(result, Applied::Full { .. }) && result.to_string().contains("65536 keys"), "{result}");
-    assert!(matches!(fixture.write(WriteKind::Append, "7", &["x"]), Applied::Ok(_)), "existing keys still work");
+    assert_matches!(fixture.write(WriteKind::Append, "7", &["x"]), Applied::Ok(_), "existing keys still work");
 }
 
 /// Old releases (data format 1) had no store-wide limits, and set no cluster id. The limits therefore apply only once
@@ -317,12 +319,13 @@ fn rejected_append_consumes_its_sequence_number() {
     let session = |seq| Some(Session { client, seq });
     let full = Applied::Full { id: fixture.next_id() };
     assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full);
-    assert!(
-        matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Ok(_)),
+    assert_matches!(
+        fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]),
+        Applied::Ok(_),
         "the next request is accepted"
     );
     assert_eq!(fixture.write_in_session(session(1), WriteKind::Append, "a", &["x"]), full, "despite free space");
-    assert!(matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Duplicate(_)));
+    assert_matches!(fixture.write_in_session(session(2), WriteKind::Put, "a", &["y"]), Applied::Duplicate(_));
     assert_eq!(fixture.list("a").map(|(values, _)| values), Some(owned(&["y"])));
     // A session caches `MAX_CACHED_RESULTS` results, so these requests evict the first result.
     for seq in 3..3 + MAX_CACHED_RESULTS as u64 {

@@ -1,5 +1,7 @@
 //! Decimal and hexadecimal numbers. The parsers accept only the spelling that the encoders produce.
 
+use core::fmt::NumBuffer;
+
 use super::value::Word;
 
 /// The largest number in any format, and thus the largest term, index and sequence number: 2^53 - 1. Every JSON parser
@@ -8,8 +10,6 @@ pub const MAX_NUMBER: u64 = (1 << 53) - 1;
 
 /// The number of decimal digits in [`MAX_NUMBER`].
 const MAX_NUMBER_DIGITS: usize = 16;
-/// The number of decimal digits in `u64::MAX`.
-const MAX_U64_DIGITS: usize = 20;
 
 /// Parses a decimal number up to [`MAX_NUMBER`]. Rejects signs and leading zeros.
 pub fn number(text: &str) -> Option<u64> {
@@ -35,21 +35,8 @@ pub fn number(text: &str) -> Option<u64> {
 }
 
 /// Appends a number in decimal. Accepts any `u64`, although [`number`] parses only up to [`MAX_NUMBER`].
-pub fn push_number(out: &mut String, mut number: u64) {
-    // Division yields the last digit first, so fill the buffer from its end.
-    let mut buffer = [0; MAX_U64_DIGITS];
-    let mut start = buffer.len();
-    loop {
-        start -= 1;
-        buffer[start] = b'0' + (number % 10) as u8;
-        number /= 10;
-        if number == 0 {
-            break;
-        }
-    }
-
-    let digits = &buffer[start..];
-    out.extend(digits.iter().map(|digit| char::from(*digit)));
+pub fn push_number(out: &mut String, number: u64) {
+    out.push_str(number.format_into(&mut NumBuffer::new()));
 }
 
 /// [`Word`] is the trait for values that a line holds as one word, such as the 5 in `term=5`.

@@ -266,6 +266,8 @@ impl Trust {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::event::advice::REBUILD_HELP;
     use crate::raft::rules::Paper;
@@ -379,7 +381,7 @@ mod tests {
         trust.check_sender(&hello(2, CLUSTER, EntryId::ZERO), None, &[(2, readmit)].into());
 
         let decision = trust.decide_readmission(NodeId(2), true, &Registrations::new());
-        assert!(matches!(decision, Readmission::NothingToReadmit), "{decision:?}");
+        assert_matches!(decision, Readmission::NothingToReadmit);
     }
 
     #[test]

@@ -118,7 +118,7 @@ pub fn parse_node_id(text: &str) -> Option<NodeId> {
 
 /// Like [`parse_node_id`], but also accepts the bare number that a user may type: `node_1` or `1`.
 pub fn parse_node_name_or_number(text: &str) -> Option<NodeId> {
-    let digits = text.strip_prefix("node_").unwrap_or(text);
+    let digits = text.trim_prefix("node_");
     let id = number(digits)?;
     if (1..=MAX_CLUSTER_SIZE).contains(&id) { Some(NodeId(id)) } else { None }
 }

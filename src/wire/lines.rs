@@ -248,7 +248,7 @@ impl<R: Read> LineReader<R> {
         if line.len() >= self.max_len {
             return Err(LineError::TooLong(self.max_len));
         }
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = line.trim_suffix(b"\r");
         let text = validate(line)?;
         Ok(Line::Complete(text))
     }
@@ -399,6 +399,8 @@ fn find_control_character(line: &[u8]) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::test_util::case_count;
     use crate::text::random::Random;
@@ -461,7 +463,7 @@ mod tests {
         assert_eq!(next_line(&mut reader), Ok(Line::Complete("b")));
         assert_eq!(next_line(&mut reader), Ok(Line::Complete("")));
         assert!(!reader.has_line());
-        assert!(matches!(reader.read(), Err(LineError::Truncated)), "a partial line is an error");
+        assert_matches!(reader.read(), Err(LineError::Truncated), "a partial line is an error");
     }
 
     #[test]
@@ -482,7 +484,7 @@ mod tests {
             }
         }
         assert!(chunks >= 60, "{chunks} chunks of at most 5000 bytes");
-        assert!(matches!(reader.read(), Ok(Line::Complete(complete)) if complete.len() == 300_000));
+        assert_matches!(reader.read(), Ok(Line::Complete(complete)) if complete.len() == 300_000);
     }
 
     #[test]
@@ -519,7 +521,7 @@ mod tests {
         assert!(reader.buffer.len() <= 2 * MAX_LINE_BYTES);
         let text = "x".repeat(MAX_LINE_BYTES) + "\n";
         assert_eq!(next_line(&mut LineReader::new(text.as_bytes())), too_long());
-        assert!(matches!(LineReader::new(&text.as_bytes()[1..]).read(), Ok(Line::Complete(_))));
+        assert_matches!(LineReader::new(&text.as_bytes()[1..]).read(), Ok(Line::Complete(_)));
     }
 
     #[test]
@@ -528,12 +530,9 @@ mod tests {
         let available = || budget.available.load(Ordering::Relaxed);
         let text = "x".repeat(50_000) + "\n";
         let mut first = LineReader::with_budget(text.as_bytes(), 100_000, &budget);
-        assert!(matches!(first.read(), Ok(Line::Complete(line)) if line.len() == 50_000));
+        assert_matches!(first.read(), Ok(Line::Complete(line)) if line.len() == 50_000);
         assert_eq!(available(), 4 * 1024, "a buffer of 128 KiB, whose first 4 KiB are not reserved");
-        assert!(matches!(
-            LineReader::with_budget(text.as_bytes(), 100_000, &budget).read(),
-            Err(LineError::OverBudget)
-        ));
+        assert_matches!(LineReader::with_budget(text.as_bytes(), 100_000, &budget).read(), Err(LineError::OverBudget));
         let mut short_reader = LineReader::with_budget(&b"a\nb\n"[..], 100_000, &budget);
         assert_eq!(next_line(&mut short_reader), Ok(Line::Complete("a")), "a short line needs no budget");
         assert_eq!(next_line(&mut first), Ok(Line::Eof));
@@ -545,7 +544,7 @@ mod tests {
         // A trusted peer does not use the budget.
         let mut peer = LineReader::with_budget(text.as_bytes(), 40_000, &budget);
         peer.use_peer_limits();
-        assert!(matches!(peer.read(), Ok(Line::Complete(_))));
+        assert_matches!(peer.read(), Ok(Line::Complete(_)));
         assert_eq!(available(), 128 * 1024);
         assert_eq!(budget.spare().len(), 1, "the long buffer is kept for reuse");
     }

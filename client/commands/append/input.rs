@@ -226,6 +226,8 @@ fn quoted_part_of_list_line(line: &str) -> Result<&str, String> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn read_plain(input: &[u8]) -> Vec<Result<String, String>> {
@@ -279,7 +281,7 @@ mod tests {
             let valid = if format == LineFormat::Log { r#"2@1 "a""# } else { r#""a""# };
             let results = read_as(format, format!("{valid}\n{line}\n{valid}\n").as_bytes());
             let is_expected = |error: &str| error.starts_with("standard input, line 2: ") && error.contains(reason);
-            assert!(matches!(&results[..], [Ok(_), Err(error)] if is_expected(error)), "{reason}: {results:?}");
+            assert_matches!(&results[..], [Ok(_), Err(error)] if is_expected(error), "{reason}: {results:?}");
         }
     }
 
@@ -294,9 +296,7 @@ mod tests {
     #[test]
     fn line_length_is_limited() {
         let too_long = vec![b'x'; MAX_TEXT_BYTES + 1];
-        assert!(
-            matches!(&read_plain(&too_long)[..], [Err(message)] if message.contains("expected at most 65536 bytes"))
-        );
+        assert_matches!(&read_plain(&too_long)[..], [Err(message)] if message.contains("expected at most 65536 bytes"));
         assert_eq!(read_plain(&too_long[1..])[0].as_ref().map(String::len), Ok(MAX_TEXT_BYTES));
     }
 

@@ -175,7 +175,7 @@ fn event_text(nodes: &[NodeId], event: &Event) -> String {
         // Remove "from leader …" to shorten the row. A follower gets all its entries from the leader anyway.
         EventKind::Append { source: Source::Leader(leader), .. } => {
             let source_text = format!(" from leader {leader}");
-            text.strip_suffix(&source_text).unwrap_or(&text).to_string()
+            text.trim_suffix(&source_text).to_string()
         }
         // Remove "t1 -> t2: ", because the row already shows the new term.
         EventKind::Term { from: old_term, .. } => {

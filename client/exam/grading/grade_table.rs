@@ -77,7 +77,7 @@ fn arrange_row(checks: &[&Check], fixed_cells: FixedCells, check_cell: impl Fn(&
 /// Returns true if the text starts with a line that [`header`] writes, or that an earlier version wrote. Ignores a byte
 /// order mark, which a spreadsheet program may have added.
 pub fn is_grade_table(text: &str) -> bool {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = text.trim_prefix('\u{feff}');
     let Some((first_line, _)) = text.split_once("\r\n") else { return false };
     let Some((leading_columns, trailing_columns)) = first_line.split_once(",ok,findings") else { return false };
     if leading_columns != "file" && !leading_columns.starts_with("file,") {

@@ -73,7 +73,7 @@ fn matches_in_line_or_across_break(has_marker: fn(&str) -> bool, line: &str, nex
         return true;
     }
 
-    let without_soft_break = line.strip_suffix('=').unwrap_or(line);
+    let without_soft_break = line.trim_suffix('=');
     has_marker(&format!("{without_soft_break}{next}")) && !has_marker(next)
 }
 
@@ -128,6 +128,8 @@ fn is_empty_or_cut_escape(text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::exam::links::test_links::{BEST_MOVES, outlook_redirect, solution_link, wrap};
 
@@ -149,7 +151,7 @@ mod tests {
             for name_length in 1..80 {
                 let line = format!("{} {link}", "ë".repeat(name_length));
                 let text = wrap(&line, |text| text.chars().count(), 75, "=");
-                assert!(matches!(problems_in_email(&text)[..], [(_, RAW_EMAIL_EXPLANATION)]), "{text}");
+                assert_matches!(problems_in_email(&text)[..], [(_, RAW_EMAIL_EXPLANATION)], "{text}");
             }
         }
     }
@@ -175,7 +177,7 @@ mod tests {
     fn soft_break_is_found_in_a_stored_link_with_a_long_address() {
         let link = format!("file:///{}/play.html#lab+3{}", "ë".repeat(160), ";timer+1".repeat(20));
         let text = wrap(&format!("Zoë {link}"), str::len, 75, "=");
-        assert!(matches!(problems(&text)[..], [(_, RAW_EMAIL_EXPLANATION)]), "{text}");
+        assert_matches!(problems(&text)[..], [(_, RAW_EMAIL_EXPLANATION)], "{text}");
     }
 
     #[test]
@@ -214,7 +216,7 @@ mod tests {
 
                 for name_length in 1..40 {
                     let text = wrap(&format!("{} {link}", "ë".repeat(name_length)), str::len, 76, "");
-                    assert!(matches!(problems(&text)[..], [(_, PROOFPOINT_EXPLANATION)]), "{text}");
+                    assert_matches!(problems(&text)[..], [(_, PROOFPOINT_EXPLANATION)], "{text}");
                 }
             }
         }

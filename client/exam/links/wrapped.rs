@@ -118,7 +118,7 @@ pub fn join_soft_breaks(lines: &[&str]) -> JoinedLine {
 
     let mut text = first_part.to_string();
     for (index, line) in lines.iter().enumerate().skip(1) {
-        let part = line.strip_suffix('=').unwrap_or(line);
+        let part = line.trim_suffix('=');
         if !part.chars().all(is_fragment_char) {
             break;
         }

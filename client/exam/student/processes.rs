@@ -43,7 +43,7 @@ const STARTUP_MODULES: [(&str, &str); 3] = [
     // Outside of its package, because importing `held` would start virtual time.
     ("lab_helper_modules.py", include_str!("held/helper_modules.py")),
 ];
-const PYTHON_START_TIMEOUT: Duration = Duration::from_secs(60);
+const PYTHON_START_TIMEOUT: Duration = Duration::from_mins(1);
 /// The time that a node gets to terminate its child processes and exit, before it is killed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);

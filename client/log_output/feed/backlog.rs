@@ -53,8 +53,8 @@ mod tests {
         let old_count = |now| count_old_lines(&backlog, now, Duration::from_secs(3));
 
         assert_eq!(old_count(midnight + Duration::from_secs(1)), 1);
-        assert_eq!(old_count(midnight + Duration::from_secs(60)), 3);
-        assert_eq!(old_count(midnight - Duration::from_secs(60)), 3);
+        assert_eq!(old_count(midnight + Duration::from_mins(1)), 3);
+        assert_eq!(old_count(midnight - Duration::from_mins(1)), 3);
     }
 
     #[test]

@@ -353,7 +353,7 @@ mod tests {
                 open_streams.push(stream);
             }
             drop(listener);
-            thread::sleep(Duration::from_secs(60));
+            thread::sleep(Duration::from_mins(1));
         });
         let (sender, items) = sync_channel::<FeedItem>(10);
         let idle_timeout = Duration::from_millis(100);

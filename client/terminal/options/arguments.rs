@@ -14,7 +14,7 @@ use raft_lab::text::{MAX_NUMBER, quote_excerpt};
 use crate::terminal::output::Failure;
 
 /// The maximum value of a flag that takes seconds, such as `--timeout`.
-const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_DURATION: Duration = Duration::from_hours(24);
 
 /// The positional arguments and flags of a command.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -186,6 +186,8 @@ fn cluster_from_env(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::terminal::options::arguments::parse_integer;
     use raft_lab::text::MAX_NUMBER;
@@ -298,8 +300,8 @@ mod tests {
     #[test]
     fn number_with_plus_sign_is_rejected() {
         let (_, arguments) = parse_args(&["say", "--from", "+1"]).unwrap();
-        assert!(matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(error))
-            if error == "--from: expected a number from 1 to 9, got \"+1\""));
+        assert_matches!(arguments.number("--from", 1, 9), Err(Failure::Usage(error))
+            if error == "--from: expected a number from 1 to 9, got \"+1\"");
     }
 
     #[test]

@@ -42,7 +42,7 @@ impl<'a> XmlReader<'a> {
             Ok(text) => text,
             Err(error) => return Err(format!("byte {} of the message is not UTF-8", error.valid_up_to())),
         };
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let text = text.trim_prefix('\u{feff}');
         // A message without a declaration is treated like one with an empty declaration.
         let (declaration, rest) = split_enclosed(text, "<?xml", "?>").unwrap_or(("", text));
 
@@ -69,7 +69,7 @@ impl<'a> XmlReader<'a> {
 
         // For `<nil a="1"/>`, `tag` is `nil a="1"/`, and `name` is `nil`.
         let (tag, after_tag) = self.rest.strip_prefix('<')?.split_once('>')?;
-        let name_and_attributes = tag.strip_suffix('/').unwrap_or(tag);
+        let name_and_attributes = tag.trim_suffix('/');
         let name = name_and_attributes.split_whitespace().next()?;
         if !predicate(name) {
             return None;
@@ -240,7 +240,7 @@ impl<'a> XmlReader<'a> {
 /// Parses `text` as a scalar value of type `kind`.
 fn parse_scalar(kind: &str, text: String) -> Result<Value, String> {
     // Apache's XML-RPC library adds types with the prefix `ex:`, such as `ex:nil`.
-    let unprefixed_kind = kind.strip_prefix("ex:").unwrap_or(kind);
+    let unprefixed_kind = kind.trim_prefix("ex:");
     let word = text.trim();
     let invalid_value = || format!("expected a value of type {kind}, got {}", quote_excerpt(word));
 

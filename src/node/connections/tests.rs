@@ -40,7 +40,7 @@ fn node_with_peer() -> Arc<Shared> {
     let address = stream.peer_addr().unwrap();
     let link = Link::new(NodeId(2), &address.to_string(), own_hello);
     // Only a recent connection proves that a second process is running. This one stays recent on a slow machine.
-    let opened_at = Instant::now() + Duration::from_secs(3600);
+    let opened_at = Instant::now() + Duration::from_hours(1);
     link.set_outbound(Some(Outbound { stream, hello: peer_hello, address, opened_at }));
 
     let clock = Clock::start();

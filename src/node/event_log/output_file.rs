@@ -183,7 +183,7 @@ mod tests {
         }
         turn.unlock().unwrap();
 
-        let deadline = Instant::now() + Duration::from_secs(60);
+        let deadline = Instant::now() + Duration::from_mins(1);
         while !fs::read_to_string(dir.0.join("1/node_1.1.log")).is_ok_and(|text| text.contains("später")) {
             assert!(Instant::now() < deadline, "the file gets no later lines");
             push("später".to_string());

@@ -27,19 +27,21 @@ pub fn end_process(node: &Shared, restart_after: Option<Duration>) -> ! {
     program.args(std::env::args_os().skip(1));
     program.env(RESTART_DELAY_VAR, delay.as_millis().to_string());
 
-    // `exec` keeps the PID, and closes all files and sockets except the standard streams. It returns only on failure.
-    #[cfg(unix)]
-    let error = std::os::unix::process::CommandExt::exec(&mut program);
-
-    // Windows has no `exec`. A child inherits the standard streams, and outlives this process.
-    #[cfg(not(unix))]
-    let Err(error) = program.spawn() else {
-        // The child has started. It may also have inherited the accepted sockets, which would then stay open.
-        for link in node.links.values() {
-            link.close_inbound();
-        }
-        node.client_slots.close_all();
-        exit(KILLED_EXIT_CODE)
+    let error = cfg_select! {
+        // `exec` keeps the PID, and closes all files and sockets but the standard streams. It returns only on failure.
+        unix => std::os::unix::process::CommandExt::exec(&mut program),
+        // Windows has no `exec`. A child inherits the standard streams, and outlives this process.
+        _ => match program.spawn() {
+            Err(error) => error,
+            Ok(_) => {
+                // The child may also have inherited the accepted sockets, which would then stay open.
+                for link in node.links.values() {
+                    link.close_inbound();
+                }
+                node.client_slots.close_all();
+                exit(KILLED_EXIT_CODE)
+            }
+        },
     };
 
     // This is reached only if the new process could not be started.

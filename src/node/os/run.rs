@@ -3,7 +3,6 @@
 //! These methods exist only for a real node, whose I/O is [`Os`]. `self.replica` holds that I/O (`io`) and the Raft
 //! algorithm (`raft`). `io.node` is the state that all threads share.
 
-use std::convert::Infallible;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -23,7 +22,6 @@ use crate::wire::fault::Fault;
 impl RaftLoop<Os> {
     /// Runs until the process exits. `first_ready` is the algorithm's first output, and `startup_lines` are printed.
     pub fn run(mut self, first_ready: Ready, startup_lines: Vec<EventKind>) {
-        // `Err` always matches, because the success type `Infallible` has no values.
         let Err(error) = self.run_until_error(first_ready, startup_lines);
 
         self.replica.report_disk_error(&error);
@@ -31,7 +29,7 @@ impl RaftLoop<Os> {
         fatal(&error.to_string());
     }
 
-    fn run_until_error(&mut self, first_ready: Ready, startup_lines: Vec<EventKind>) -> Result<Infallible, DiskError> {
+    fn run_until_error(&mut self, first_ready: Ready, startup_lines: Vec<EventKind>) -> Result<!, DiskError> {
         self.start(first_ready, startup_lines)?;
         loop {
             self.run_once()?;

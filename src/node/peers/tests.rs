@@ -24,7 +24,7 @@ use crate::wire::socket;
 /// The time limit for any wait.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// A reply timeout that never expires during a test.
-pub const NO_REPLY_TIMEOUT: Duration = Duration::from_secs(3600);
+pub const NO_REPLY_TIMEOUT: Duration = Duration::from_hours(1);
 
 pub type Connection = LineReader<TcpStream>;
 

@@ -1,6 +1,7 @@
 //! Tests rare cases of the extensions, each on a single node that starts from a prepared state. The node is node_1, and
 //! all messages come from node_2.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::missing_entry::MAX_TERM_LAG;
@@ -229,7 +230,7 @@ fn second_chunk_of_a_step_does_not_replace_the_first() {
     let (_, unsynced) = raft.step(Duration::ZERO, vec![snapshot_chunk(), chunk_of(other, "語")]).split_at_sync();
 
     let stored = unsynced.after_sync().find(|effect| matches!(effect, Effect::StoreChunk(_)));
-    assert!(matches!(stored, Some(Effect::StoreChunk(chunk)) if chunk.meta == LEADER_SNAPSHOT));
+    assert_matches!(stored, Some(Effect::StoreChunk(chunk)) if chunk.meta == LEADER_SNAPSHOT);
 }
 
 #[test]
@@ -463,7 +464,7 @@ fn command_that_no_peer_would_accept_is_refused() {
     ] {
         let last_index = raft.log().last().index;
         let refusals = step(&mut raft, Input::Propose { token: 1, command: invalid }).refusals;
-        assert!(matches!(&refusals[..], [Refusal::InvalidCommand { why }] if why.contains(reason)), "{refusals:?}");
+        assert_matches!(&refusals[..], [Refusal::InvalidCommand { why }] if why.contains(reason));
 
         assert_eq!(step(&mut raft, Input::Propose { token: 2, command: valid }).refusals, []);
         assert_eq!(raft.log().last().index, last_index + 1, "{reason}");

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::event::{Event, EventKind};
 
-pub const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+pub const DAY: Duration = Duration::from_hours(24);
 /// How far a clock may be set back. A larger step back, such as from 22:00 to 07:00, means that midnight has passed.
-const MAX_CLOCK_SETBACK: Duration = Duration::from_secs(2 * 60 * 60);
+const MAX_CLOCK_SETBACK: Duration = Duration::from_hours(2);
 /// The same limit at a restart. A node that stops at 21:00 and starts at 20:00 has most likely been down overnight.
 const MAX_SETBACK_AT_START: Duration = Duration::from_secs(5);
 

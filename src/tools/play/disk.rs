@@ -161,10 +161,7 @@ impl VirtualCluster {
         };
 
         let start = offset as usize;
-        let mut end = text.len().min(start + max_len);
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
+        let end = text.floor_char_boundary(start + max_len);
 
         let body = Body::InstallSnapshot { meta, offset, data: text[start..end].into() };
         self.send(id, to, &Message { term, body });

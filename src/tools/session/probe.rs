@@ -23,7 +23,7 @@ pub const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The upper bound for the timeout of later attempts. It also limits the overlap: a frozen node gets a new probe every
 /// 3 s, so about 60 / 3 = 20 are in flight at once.
-const MAX_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_ATTEMPT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Returns the timeout for the next attempt to reach a node, if the previous attempt took `latency`.
 pub fn next_attempt_timeout(latency: Duration) -> Duration {

@@ -15,7 +15,7 @@ use crate::common::{
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, prerequisites::require_program};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A running `client cluster`.
 struct ClusterProcess {

@@ -1,6 +1,7 @@
 //! Tests how the client handles the problems that a new user meets: typos, an unwritable standard output, unresponsive
 //! nodes, and long waits for a leader.
 
+use std::assert_matches;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Output, Stdio};
@@ -202,7 +203,7 @@ fn commands_report_no_error_before_first_election() {
     let status = run_client(&[&peers], &["status"]);
     // Skip the table, which has a header and three rows.
     let notes: Vec<&str> = utf8(&status.stdout).lines().skip(4).collect();
-    assert!(matches!(notes[..], [line] if line.starts_with("The first election has not happened yet")), "{notes:?}");
+    assert_matches!(notes[..], [line] if line.starts_with("The first election has not happened yet"));
 
     let (demo, mut append) = (spawn_client(&["demo", "--pause=0"]), spawn_client(&["append", "x"]));
     let mut stderr_lines = BufReader::new(append.stderr.take().unwrap()).lines().map(Result::unwrap);

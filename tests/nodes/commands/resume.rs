@@ -5,6 +5,7 @@
 //! compares them with the stored data. It skips all earlier lines. Lines go to the replicated log (key `log`) by
 //! default, or to the list that `--key` names.
 
+use std::assert_matches;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Output, Stdio};
 
@@ -159,7 +160,7 @@ fn old_line_that_cannot_be_compared_gets_no_ok() {
 
     let output = run_resume(&cluster, &session, &key_flags, "one\ntwo\nfünf\n");
     let lines: Vec<&str> = utf8(&output.stdout).lines().collect();
-    assert!(matches!(lines[..], [line] if line.starts_with("ok ") && line.ends_with("\"fünf\"")), "{output:?}");
+    assert_matches!(lines[..], [line] if line.starts_with("ok ") && line.ends_with("\"fünf\""), "{output:?}");
 }
 
 #[test]

@@ -15,7 +15,7 @@ use raft_lab::verify::property::Violation;
 use super::TestCluster;
 
 /// Timestamps are times of day, so they wrap around at midnight.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 
 impl TestCluster {
     /// Parses the node's log lines, including those from before a restart. Fails the test on an invalid line. The last

@@ -131,7 +131,7 @@ fn serve_connection(mut stream: &TcpStream, requests: &Mutex<Vec<String>>, handl
                 let _ = stream.write_all(text.as_bytes());
                 return;
             }
-            Reply::Hang => thread::sleep(Duration::from_secs(60)),
+            Reply::Hang => thread::sleep(Duration::from_mins(1)),
             Reply::Close => return,
         }
     }

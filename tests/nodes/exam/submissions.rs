@@ -1,6 +1,7 @@
 //! Tests how `client exam`, the autograder for students' Python nodes, finds submissions and writes the grades as CSV.
 //! The input directories imitate downloads from a learning management system, such as Canvas.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -234,10 +235,7 @@ fn directory_with_only_an_archive_is_inconclusive() {
     let arguments = ["--only", "starts", "--csv", "-", "in/Ada 1", "in/Cem 3"];
     let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments));
     let rows: Vec<&str> = utf8(&output.stdout).lines().skip(1).collect();
-    assert!(
-        matches!(rows[..], [ada, cem] if ada.starts_with("in/Ada 1/lab.zip,-,") && expected.contains(cem)),
-        "{rows:?}"
-    );
+    assert_matches!(rows[..], [ada, cem] if ada.starts_with("in/Ada 1/lab.zip,-,") && expected.contains(cem));
 }
 
 /// One page's name is too long, and another page's name belongs to a file of the teacher. The second run finds the

@@ -23,7 +23,7 @@ use raft_lab::types::EntryId;
 const CLIENTS: usize = 8;
 /// The time limit for one write, and for healing the cluster. It is generous: once a majority is running, a write waits
 /// for at most two elections.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(1);
 
 fn env_number(variable: &str) -> Option<u64> {
     let value = std::env::var(variable).ok().filter(|value| !value.is_empty())?;

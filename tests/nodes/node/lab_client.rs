@@ -2,6 +2,7 @@
 //! from Python's `xmlrpc.client`, and some run Python itself. One sends invalid requests, including cross-site requests
 //! from a browser.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::process::Stdio;
@@ -288,7 +289,7 @@ sys.stdout.buffer.write(dumps(Fault(1, "a < b")).encode())
         .stdin
         .take()
         .map(|mut stdin| stdin.write_all((call.encode() + "\0" + &control_chars_call.encode()).as_bytes()));
-    assert!(matches!(sent, Some(Ok(()))), "{sent:?}");
+    assert_matches!(sent, Some(Ok(())));
     let output = python.wait_with_output().unwrap_or_else(|error| panic!("python3: {error}"));
     let stdout = String::from_utf8_lossy(&output.stdout);
     let mut parts = stdout.split('\0');

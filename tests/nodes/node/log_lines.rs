@@ -1,6 +1,7 @@
 //! Tests the log output of node processes: each line must match the node's role, elections must be logged with correct
 //! times, and repeated events must not flood the output.
 
+use std::assert_matches;
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -50,7 +51,7 @@ fn log_lines_match_node_role_in_required_scenarios() {
     for node in [new_leader, follower] {
         let summary = format!("redirected to node_{old_leader} (2 times since this was logged last)");
         let lines = cluster.log_lines_with(node, &summary);
-        assert!(matches!(&lines[..], [line] if line.contains(" FOLLOWER ")), "{lines:?}\n{}", cluster.recent_output());
+        assert_matches!(&lines[..], [line] if line.contains(" FOLLOWER "), "{lines:?}\n{}", cluster.recent_output());
     }
 
     append_via_followers(&cluster, "y");
@@ -91,7 +92,7 @@ fn voter_logs_remaining_time_of_its_election_timer() {
             remaining.and_then(|remaining| remaining.strip_suffix(" s left")?.parse().ok()).expect(&text);
         // The timer starts shortly after the START line, so the remaining and elapsed times must add up to at least the
         // 60 s timeout. Compute the elapsed time modulo one day, because timestamps wrap at midnight.
-        let elapsed = (term_event.at + Duration::from_secs(86_400) - start_event.at).as_secs_f64() % 86_400.0;
+        let elapsed = (term_event.at + Duration::from_hours(24) - start_event.at).as_secs_f64() % 86_400.0;
         assert!(remaining <= 60.002 && remaining + elapsed >= 59.99, "{text} after {elapsed} s");
     }
     // Let one node miss the next election. It then gets the new term from the leader instead of a vote request, so its
@@ -137,7 +138,7 @@ fn logged_time_since_last_heartbeat_matches_timestamps() {
     let [earlier_events @ .., timeout] = &events[..] else { panic!() };
     let last_heartbeat = earlier_events.iter().rfind(|event| event.kind.is_heartbeat()).unwrap();
     // Compute the difference modulo one day, because timestamps wrap at midnight.
-    let millis = (timeout.at + Duration::from_secs(86_400) - last_heartbeat.at).as_millis() % 86_400_000;
+    let millis = (timeout.at + Duration::from_hours(24) - last_heartbeat.at).as_millis() % 86_400_000;
     let expected = format!("no heartbeat for {}.{:03} s", millis / 1000, millis % 1000);
     assert!(timeout.to_string().ends_with(&expected), "{last_heartbeat}\n{timeout}");
 }

@@ -28,7 +28,7 @@ fn intervals(cluster: &TestCluster, node: usize, count: usize, predicate: fn(&Ev
         (events.len() > count).then_some(events)
     });
     // Timestamps wrap at midnight.
-    let day = Duration::from_secs(86_400);
+    let day = Duration::from_hours(24);
     events.windows(2).take(count).map(|pair| (pair[1].at + day - pair[0].at).as_millis() % day.as_millis()).collect()
 }
 

@@ -4,6 +4,7 @@
 //! A node saves the id of its last committed entry in a file named `committed`. If its log lacks that entry at startup,
 //! the node waits to receive the entry from a leader. It starts no election while it waits.
 
+use std::assert_matches;
 use std::fs;
 
 use crate::common::{TestCluster, client_harness};
@@ -191,7 +192,7 @@ fn single_node_reports_lost_entry_and_continues() {
     assert_eq!(cluster.wait_for_equal_logs().len(), 2);
     cluster.flush_log_lines();
     let errors = cluster.log_lines_with(1, " ERROR ");
-    assert!(matches!(&errors[..], [line] if line.contains(&format!("entry {entry} is lost"))), "{errors:?}");
+    assert_matches!(&errors[..], [line] if line.contains(&format!("entry {entry} is lost")));
 }
 
 #[test]
@@ -372,6 +373,6 @@ fn unwritable_committed_file_is_reported_once_and_retried() {
     });
     cluster.flush_log_lines();
     let errors = cluster.log_lines_with(1, " ERROR ");
-    assert!(matches!(&errors[..], [line] if line.contains("committed: cannot open the file")), "{errors:?}");
+    assert_matches!(&errors[..], [line] if line.contains("committed: cannot open the file"));
     cluster.assert_no_violations();
 }

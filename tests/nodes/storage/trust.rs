@@ -2,6 +2,7 @@
 //! have lost their disks. A node that returns with a new disk id is not trusted until an operator runs the `readmit`
 //! command.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::process::{Output, Stdio};
@@ -113,7 +114,7 @@ fn different_cluster_sizes_are_named_in_the_log_output_and_by_status() {
     let status = client_harness::run_client(&[&cluster.peer_list()], &["status"]);
     let notes = Vec::from_iter(client_harness::utf8(&status.stdout).lines().skip(4));
     let expected = "the cluster size is 1 on node_1, 3 on node_2 and node_3; help: delete no data";
-    assert!(matches!(notes[..], [note] if note.contains(expected)), "{status:?}");
+    assert_matches!(notes[..], [note] if note.contains(expected), "{status:?}");
 }
 
 /// `readmit` needs a majority of trusted nodes, so it fails if two of three disks are lost. The survivor may then have

@@ -115,8 +115,7 @@ fn parse_pattern(text: &str) -> Result<Pattern, String> {
         };
     }
 
-    if let Some(rest) = text.strip_prefix('"')
-        && let Some(inside_quotes) = rest.strip_suffix('"')
+    if let Some(inside_quotes) = text.strip_circumfix('"', '"')
         && !inside_quotes.is_empty()
     {
         return Ok(Pattern::Text(inside_quotes.replace("\\\"", "\"")));

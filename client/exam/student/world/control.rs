@@ -15,12 +15,12 @@ use super::connections::{DatagramPorts, Endpoint, Port};
 use super::stored_lists::{StoredList, StoredLists};
 
 /// The time that a new process may take to connect.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+const CONNECT_TIMEOUT: Duration = Duration::from_mins(1);
 /// The time that a process may take to send its first message after it has connected.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that a process may run without sending a message. This is a fallback: a watchdog thread in
 /// `held/control.py` normally reports a stuck process much earlier, but another thread can prevent it from running.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+const READ_TIMEOUT: Duration = Duration::from_mins(1);
 pub const MB: usize = 1024 * 1024;
 const MAX_PAYLOAD_BYTES: usize = 4 * MB;
 

@@ -3,6 +3,7 @@
 //! `check_properties` runs the checker. Its verdict is `Violated` for a proven violation, and `Inconclusive` for one
 //! that depends on a line without a valid mark.
 
+use std::assert_matches;
 use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -190,7 +191,7 @@ fn saved_text_keeps_the_gap_before_unmarked_lines_in_another_file() {
     let logs = reader.finish();
     let text = logs.texts.join("\n");
     for holes in [logs.holes, read(&[&text]).holes] {
-        assert!(matches!(holes[..], [Hole::StartsLate { .. }]), "{holes:?}\n{text}");
+        assert_matches!(holes[..], [Hole::StartsLate { .. }], "{holes:?}\n{text}");
     }
 }
 
@@ -225,7 +226,7 @@ fn lines_truncated_by_a_kill() {
         }
     }
     let logs = read(&[&format!("{}\n{}", first_run[0], &first_run[1][..50])]);
-    assert!(matches!(logs.holes[..], [Hole::CutOff { place: FilePlace { line: 2, .. }, .. }]), "{:?}", logs.holes);
+    assert_matches!(logs.holes[..], [Hole::CutOff { place: FilePlace { line: 2, .. }, .. }], "{:?}", logs.holes);
 }
 
 #[test]
@@ -246,12 +247,12 @@ fn altered_lines_prove_no_violation() {
         check_properties(&read(&[text])).verdicts.remove(&crate::tools::verify::property::Property::OneVote)
     };
     let altered_text = lines.join("\n").replacen("to node_2", "to node_3", 1);
-    assert!(matches!(verdict(&altered_text), Some(Verdict::Inconclusive(_))));
-    assert!(matches!(read(&[&altered_text]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]));
+    assert_matches!(verdict(&altered_text), Some(Verdict::Inconclusive(_)));
+    assert_matches!(read(&[&altered_text]).holes[..], [Hole::Changed { place: FilePlace { line: 2, .. }, .. }]);
     let double_vote = with_marks(&[START, &vote(2), &vote(3)]).join("\n");
-    assert!(matches!(verdict(&double_vote), Some(Verdict::Violated(_))));
+    assert_matches!(verdict(&double_vote), Some(Verdict::Violated(_)));
     let unmarked = format!("{START}\n{}\n{}", vote(2), vote(3));
-    assert!(matches!(verdict(&unmarked), Some(Verdict::Inconclusive(_))));
+    assert_matches!(verdict(&unmarked), Some(Verdict::Inconclusive(_)));
 }
 
 /// The verified lines after an altered START line must not continue the previous process, which had a higher term.
@@ -261,7 +262,7 @@ fn altered_start_line_begins_a_new_process() {
     let restart = START.replace("9f3a", "0000");
     let lines = [with_marks(&[START, peer, HEARTBEAT]), with_marks(&[&[&*restart][..], &[peer; 8]].concat())];
     let logs = read(&[&lines.concat().join("\n").replace("new disk 0000", "new disk 1111")]);
-    assert!(matches!(logs.holes[..], [Hole::Changed { place: FilePlace { line: 4, .. }, .. }]), "{:?}", logs.holes);
+    assert_matches!(logs.holes[..], [Hole::Changed { place: FilePlace { line: 4, .. }, .. }], "{:?}", logs.holes);
     assert_eq!(check_properties(&logs).verdicts[&Property::MonotonicTerm], Verdict::Holds(12));
 }
 

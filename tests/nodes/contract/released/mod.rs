@@ -235,7 +235,7 @@ fn release_table_ends_with_current_version() {
     let rows = page.lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
     // The columns are the version, the commit and the data format.
     let rows: Vec<Vec<&str>> =
-        rows.map_while(|row| Some(row.strip_prefix("| ")?.strip_suffix(" |")?.split(" | ").collect())).collect();
+        rows.map_while(|row| Some(row.strip_circumfix("| ", " |")?.split(" | ").collect())).collect();
     for release_dir in subdirs(&releases_dir()) {
         assert!(
             rows.iter().any(|row| release_dir.ends_with(row[1])),
