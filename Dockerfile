@@ -1,15 +1,18 @@
 # One image for the nodes and the client. Once the two base images are pulled, the build needs no network access.
 # It does not require BuildKit. The base images have their full names, because Podman does not assume Docker Hub.
-FROM docker.io/library/rust:1.100-slim-bookworm AS build
+FROM docker.io/library/rust:1.100-slim-trixie AS build
 WORKDIR /raft-lab
 # .dockerignore selects the files.
 COPY . .
+# client/exam/Dockerfile copies the client into a Python image, and those of older versions have Debian 12. So leave two
+# optional functions of glibc 2.39 unresolved. The standard library refers to them, but only for an unstable feature.
+ENV RUSTFLAGS="-C link-arg=-Wl,--wrap=pidfd_spawnp,--wrap=pidfd_getpid"
 # The node and the library are optimized. The crate of the `client` binary is not, which halves the build time.
 # Level 0 turns on debug assertions and overflow checks, unless debug assertions are turned off explicitly.
 RUN cargo build --release --locked --offline --bin node \
  && cargo rustc --release --locked --offline --bin client -- -C opt-level=0 -C debug-assertions=off
 
-FROM docker.io/library/debian:bookworm-slim
+FROM docker.io/library/debian:trixie-slim
 # A new named volume inherits the owner of its directory: /data for the data, and /output for the log output.
 # /runs is for `client cluster`. Everyone may read /output, because commands that write files run with `-u`.
 RUN useradd --uid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nologin raft \

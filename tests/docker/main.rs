@@ -592,3 +592,15 @@ fn image_is_set_up_correctly(_: &ComposeCluster) {
     let logs = docker(&["logs", "node_2"]).replace(" CLIENT     read: ", "");
     assert!(!logs.contains(" CLIENT ") && !logs.contains(" ERROR "), "{logs}");
 }
+
+/// The exam's image copies the client, and may be based on Debian 12.
+#[test]
+#[ignore = "needs Docker"]
+fn client_needs_no_glibc_after_2_36() {
+    cluster::build_image();
+
+    let grep = ["grep", "-aoE", r"GLIBC_2\.[0-9]+", "/usr/local/bin/client"];
+    let versions = docker(&[&["run", "--rm", "--network", "none", "raft-lab"], &grep[..]].concat());
+    let newest = versions.lines().map(|version| version.trim_prefix("GLIBC_2.").parse::<u32>().unwrap()).max();
+    assert!(newest.unwrap() <= 36, "{versions}");
+}
