@@ -14,13 +14,13 @@ env:
 
 jobs:
   linux:
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
       - run: rustup toolchain install --profile minimal --component clippy,rustfmt --target wasm32-wasip1 "$RUSTUP_TOOLCHAIN"
-      # Compose 1 imports distutils, which Python 3.12 has only through setuptools.
-      - run: sudo apt-get update && sudo apt-get install -y python3-setuptools
+      # The tests also call Compose by the name of version 1, which the runner does not have.
+      - run: sudo ln -s /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/docker-compose
       # The runner has the newest TypeScript. .ci/lint is tested with this version, which Debian 12 has.
       - run: npm install --global typescript@4.8.4
       - run: .ci/run
@@ -33,6 +33,6 @@ jobs:
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
       - run: rustup toolchain install --profile minimal ${{ env.RUSTUP_TOOLCHAIN }}
       - run: cargo test --locked --no-fail-fast
