@@ -336,3 +336,21 @@ fn count_item_lines(lines: impl Iterator<Item = String>) -> Option<usize> {
     }
     None
 }
+
+/// Each request gets another line, and there are more of them than a busy node has pending.
+#[test]
+#[ignore = "long"]
+fn rejected_requests_do_not_make_a_node_with_blocked_output_busy() -> io::Result<()> {
+    let mut cluster = TestCluster::new_stopped(3, &NO_SNAPSHOTS_SLOW_TIMERS);
+    let (_unread_end, pipe) = io::pipe()?;
+    let mut command = cluster.node_command(1);
+    command.stdout(pipe);
+    cluster.start_node_with(1, command);
+
+    for batch in 0..170 {
+        let requests: String = (0..1000).map(|number| format!("append \"ü {batch} {number}\"\n")).collect();
+        let replies = cluster.request(1, &requests)?;
+        assert!(replies[999].starts_with("error no-leader "), "batch {batch}: {}", replies[999]);
+    }
+    Ok(())
+}
