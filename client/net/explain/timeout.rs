@@ -21,7 +21,6 @@ const NODE_NOT_FOUND: &str = "not found at any address of the cluster";
 
 /// Asks the nodes what `client status` asks them. If none has answered the request, that would only add to the wait.
 pub fn poll_if_useful(route: &Route<Connection>, config: &Config) -> Vec<PolledNode> {
-    let is_silent = |kind: NoAnswerKind| kind.is_stopped() || kind == NoAnswerKind::TimedOut;
     if route.endpoints().all.iter().all(|endpoint| is_silent(endpoint_problem(route, endpoint).kind)) {
         return Vec::new();
     }
@@ -31,6 +30,10 @@ pub fn poll_if_useful(route: &Route<Connection>, config: &Config) -> Vec<PolledN
         node.query_faults();
     }
     polled_nodes
+}
+
+fn is_silent(kind: NoAnswerKind) -> bool {
+    kind.is_stopped() || kind == NoAnswerKind::TimedOut
 }
 
 pub fn error(route: &Route<Connection>, config: &Config, polled_nodes: &[PolledNode]) -> Error {
@@ -124,7 +127,8 @@ fn failures_that_matter(route: &Route<Connection>, cluster: &Cluster) -> Vec<(No
     let mut failures = Vec::new();
     for endpoint in unanswered_endpoints(route, cluster) {
         let Some(node) = endpoint.node else { continue };
-        if route.target == Target::Node(node) || route.target == Target::NodeAsLeader(node) {
+        let is_selected = route.target == Target::Node(node) || route.target == Target::NodeAsLeader(node);
+        if is_selected && is_silent(endpoint.error_kind) {
             return vec![(node, endpoint.error_kind)];
         }
         failures.push((node, endpoint.error_kind));
