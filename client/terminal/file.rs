@@ -43,12 +43,16 @@ pub enum WayOut {
 pub struct OutputFile {
     kind: &'static OutputFileKind,
     path: PathBuf,
+    /// Such a file may also get the command's other output, as in `--history /dev/stderr 2> all.txt`.
+    was_empty: bool,
 }
 
 impl OutputFile {
     /// Fails with a usage error if the file must not be overwritten, and with a runtime error if it cannot be written.
     pub fn check(kind: &'static OutputFileKind, path: &Path) -> Result<OutputFile, Failure> {
-        let file = OutputFile { kind, path: path.to_owned() };
+        let was_empty = fs::metadata(path).is_ok_and(|metadata| metadata.len() == 0);
+        let file = OutputFile { kind, path: path.to_owned(), was_empty };
+
         if !file.is_stdout() {
             file.has_earlier_output()?;
             check_writable(path).map_err(|error| file.write_failure(&error))?;
@@ -66,8 +70,9 @@ impl OutputFile {
         }
 
         // Look again, because the command may have run for a long time.
-        let result =
-            if self.has_earlier_output()? { replace_file(&self.path, text) } else { fs::write(&self.path, text) };
+        let replaces = !self.was_empty && self.has_earlier_output()?;
+
+        let result = if replaces { replace_file(&self.path, text) } else { append_to_file(&self.path, text) };
         match result {
             // The file may be a pipe whose reader has stopped early. That must not change the command's exit code.
             Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(self.write_failure(&error)),
@@ -132,11 +137,15 @@ fn check_writable(path: &Path) -> io::Result<()> {
         return Ok(());
     }
 
-    OpenOptions::new().append(true).create(true).open(path)?;
+    append_to_file(path, "")?;
     if !exists {
         files::remove_file(&resolve_symlink(path)?)?;
     }
     Ok(())
+}
+
+fn append_to_file(path: &Path, text: &str) -> io::Result<()> {
+    OpenOptions::new().append(true).create(true).open(path)?.write_all(text.as_bytes())
 }
 
 /// Only symlinks are canonicalized, because `canonicalize` fails on some Windows RAM disks.
@@ -206,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_file_that_appears_meanwhile_is_kept() {
+    fn text_that_appears_meanwhile_is_kept() {
         const KIND: OutputFileKind = OutputFileKind {
             flag: "--out",
             description: "ours",
@@ -217,11 +226,16 @@ mod tests {
 
         let file = OutputFile::check(&KIND, &path).unwrap();
         fs::write(&path, "grüße").unwrap();
-        let result = file.write("output");
-        let contents = fs::read_to_string(&path).unwrap();
-        files::remove_file(&path).unwrap();
+        assert!(file.write("output").unwrap_err().message().contains("exists and is not ours"));
+        assert_eq!(fs::read_to_string(&path).unwrap(), "grüße");
 
-        assert!(result.unwrap_err().message().contains("exists and is not ours"));
-        assert_eq!(contents, "grüße");
+        // The shell has created this file, and the command also prints its messages there.
+        fs::write(&path, "").unwrap();
+        let file = OutputFile::check(&KIND, &path).unwrap();
+        fs::write(&path, "message, ").unwrap();
+        file.write("output").unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "message, output");
+
+        files::remove_file(&path).unwrap();
     }
 }

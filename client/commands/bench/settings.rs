@@ -49,7 +49,7 @@ pub struct Settings {
     pub keep_history: bool,
 }
 
-/// Returns the settings, and the opened file of `--history` if that option is given.
+/// Returns the settings, and the file of `--history` if that option is given.
 pub fn parse_arguments(arguments: &Arguments) -> Result<(Settings, Option<OutputFile>), Failure> {
     arguments.expect_no_positional("bench")?;
     let seconds = arguments.number("--seconds", 1, MAX_SECONDS)?.unwrap_or(DEFAULT_SECONDS);

@@ -30,7 +30,7 @@ pub struct PageFile<'a> {
 }
 
 impl<'a> PageFile<'a> {
-    pub fn open(name: &'a str) -> Result<PageFile<'a>, Failure> {
+    pub fn check(name: &'a str) -> Result<PageFile<'a>, Failure> {
         let file = OutputFile::check(&HTML_FILE, name.as_ref())?;
         Ok(PageFile { name, file })
     }

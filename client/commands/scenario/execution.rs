@@ -30,7 +30,7 @@ pub enum Outcome {
 /// An `Err` ends the whole command, as when a log file cannot be written.
 pub fn run_scenario(config: &ScenarioConfig, scenario: &RunnableStory, is_first: bool) -> Result<Outcome, Failure> {
     let log_files = match &config.keep_dir {
-        Some(keep_dir) => Some(LogFiles::open(keep_dir, scenario)?),
+        Some(keep_dir) => Some(LogFiles::prepare(keep_dir, scenario)?),
         None => None,
     };
 

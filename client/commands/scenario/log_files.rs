@@ -33,15 +33,15 @@ fn is_log_output(text: &str) -> bool {
     TimeOfDay::read(first_word).is_some() && parse_node_id(second_word).is_some()
 }
 
-/// The open log files of one scenario.
+/// The log files of one scenario.
 pub struct LogFiles {
     directory: PathBuf,
     files: Vec<(NodeId, OutputFile)>,
 }
 
 impl LogFiles {
-    /// Creates the scenario's directory in `keep_dir`, and opens one file per node in it.
-    pub fn open(keep_dir: &Path, scenario: &RunnableStory) -> Result<LogFiles, Failure> {
+    /// Creates the scenario's directory in `keep_dir`, and checks that each node's file may be written.
+    pub fn prepare(keep_dir: &Path, scenario: &RunnableStory) -> Result<LogFiles, Failure> {
         let directory = keep_dir.join(directory_name(scenario));
         if let Err(error) = fs::create_dir_all(&directory) {
             let path = directory.display();

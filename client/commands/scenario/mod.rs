@@ -115,7 +115,7 @@ fn check_keep_dir(config: &ScenarioConfig, scenarios: &[RunnableStory]) -> Resul
     if let Some(keep_dir) = &config.keep_dir {
         for scenario in scenarios {
             // This only tests that the files can be opened. `run_scenario` opens them again.
-            LogFiles::open(keep_dir, scenario)?;
+            LogFiles::prepare(keep_dir, scenario)?;
         }
     }
     Ok(())

@@ -40,7 +40,7 @@ mod votes;
 
 use std::fs;
 use std::num::NonZero;
-use std::path::Path;
+use std::path::{self, Path};
 use std::thread;
 
 use raft_lab::text::{escape_free_text, nearest};
@@ -71,7 +71,7 @@ const CSV_FILE: OutputFileKind = OutputFileKind {
 pub fn grade(arguments: &Arguments) -> Result<(), Failure> {
     let checks = select_checks(arguments.value("--only"))?;
 
-    let mut exam_output = ExamOutput::open(arguments.value("--csv"))?;
+    let mut exam_output = ExamOutput::new(arguments.value("--csv"))?;
     let is_not_a_submission = |path: &Path| is_own_output(path, arguments);
     let submissions = Submissions::find(&arguments.positional, &is_not_a_submission)?;
     let paths = submissions.absolute_paths()?;
@@ -169,8 +169,13 @@ fn is_own_output(path: &Path, arguments: &Arguments) -> bool {
 fn receives_output_of_this_run(path: &Path, arguments: &Arguments) -> bool {
     let Ok(path) = fs::canonicalize(path) else { return false };
 
+    // The table need not exist yet, so resolve its directory too.
+    let csv_path = arguments.value("--csv").filter(|name| *name != "-").and_then(|name| path::absolute(name).ok());
+    let csv_dir = csv_path.as_deref().and_then(Path::parent).and_then(Path::to_str);
+
     // If the shell has redirected the report to a file, `/dev/stdout` or `/dev/stderr` is a link to that file.
-    let names = [arguments.value("--csv"), arguments.value("--save"), Some("/dev/stdout"), Some("/dev/stderr")];
+    let names =
+        [arguments.value("--csv"), csv_dir, arguments.value("--save"), Some("/dev/stdout"), Some("/dev/stderr")];
     let mut destinations = names.into_iter().flatten().filter_map(|name| fs::canonicalize(name).ok());
 
     // For `--csv results/grades.csv`, this is true for both `results/grades.csv` and `results`.
@@ -186,7 +191,7 @@ struct ExamOutput {
 }
 
 impl ExamOutput {
-    fn open(csv_name: Option<&str>) -> Result<ExamOutput, Failure> {
+    fn new(csv_name: Option<&str>) -> Result<ExamOutput, Failure> {
         let checked = csv_name.map(|name| OutputFile::check(&CSV_FILE, Path::new(name)));
         let csv_file = checked.transpose().map_err(as_usage_error)?;
         Ok(ExamOutput { csv_file, table: String::new() })

@@ -18,7 +18,6 @@ use crate::page::browser;
 use crate::terminal::file::{OutputFile, OutputFileKind, WayOut, read_head};
 use crate::terminal::output::Failure;
 
-/// Opening a file through this refuses to overwrite an existing file that is not such a page.
 const HTML_FILE: OutputFileKind = OutputFileKind {
     flag: "--save",
     description: "a page of client exam",

@@ -117,6 +117,18 @@ fn each_entry_without_row_is_listed_and_does_not_change_exit_code() {
     assert_eq!(output.status.code(), Some(0), "{report}");
 }
 
+#[test]
+#[ignore = "needs python3"]
+fn directory_of_a_new_table_is_no_submission() {
+    let dir = TempDir::new();
+    write_files(dir.path(), &[("Jörg B/node.py", REFERENCE_NODE), ("Ada/node.py", REFERENCE_NODE)]);
+    fs::create_dir(dir.path().join("results")).unwrap();
+
+    let arguments = ["--only", "starts", "--csv", "results/grades.csv", "."];
+    let output = run_to_completion(exam_command().current_dir(dir.path()).args(arguments));
+    assert!(output.status.success() && !utf8(&output.stdout).contains("results"), "{output:?}");
+}
+
 /// Returns the entries of the report's section `not graded`.
 fn ungraded_entries(report: &str) -> Vec<&str> {
     let (_, section) = report.split_once("\nnot graded:\n").unwrap_or_default();
