@@ -346,6 +346,7 @@ fn rejected_requests_do_not_make_a_node_with_blocked_output_busy() -> io::Result
     let mut command = cluster.node_command(1);
     command.stdout(pipe);
     cluster.start_node_with(1, command);
+    cluster.wait_until("the node answers", || cluster.status(1));
 
     for batch in 0..170 {
         let requests: String = (0..1000).map(|number| format!("append \"ü {batch} {number}\"\n")).collect();
