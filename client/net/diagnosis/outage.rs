@@ -19,11 +19,11 @@ pub fn find_outage(
     let mut stopped = Vec::new();
     let mut timed_out = Vec::new();
     for (node, kind) in failures {
-        // The list of addresses can be longer than the cluster.
-        let exists = statuses.iter().all(|status| node.0 <= status.size);
-        if exists && kind.is_stopped() {
+        // A node may have answered only the poll, and the list of addresses can be longer than the cluster.
+        let is_absent = statuses.iter().all(|status| status.node != node && node.0 <= status.size);
+        if is_absent && kind.is_stopped() {
             stopped.push(node);
-        } else if exists && kind == NoAnswerKind::TimedOut {
+        } else if is_absent && kind == NoAnswerKind::TimedOut {
             timed_out.push(node);
         }
     }

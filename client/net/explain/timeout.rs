@@ -46,17 +46,16 @@ pub fn error(route: &Route<Connection>, config: &Config, polled_nodes: &[PolledN
         return error.with_help(help);
     }
 
-    // With a list of addresses that does not fit the cluster, the answers say little about a majority.
+    let diagnosis = if depends_on_majority(route, polled_nodes) { diagnose(polled_nodes, None) } else { None };
     let mismatch = SizeMismatch::find(&config.cluster, statuses_of(polled_nodes));
-    if mismatch.is_none()
-        && depends_on_majority(route, polled_nodes)
-        && let Some(diagnosis) = diagnose(polled_nodes, None)
-    {
-        error.details = Details::Diagnosis(diagnosis);
-    } else {
-        findings.extend(mismatch.as_ref().map(SizeMismatch::to_string));
-        error.details = Details::Findings(findings);
-    }
+    error.details = match (diagnosis, mismatch) {
+        (Some(diagnosis), Some(mismatch)) => Details::Diagnosis(format!("{diagnosis} {mismatch}")),
+        (Some(diagnosis), None) => Details::Diagnosis(diagnosis),
+        (None, _) => {
+            findings.extend(mismatch.as_ref().map(SizeMismatch::to_string));
+            Details::Findings(findings)
+        }
+    };
 
     let failures = failures_that_matter(route, &config.cluster);
     error.with_help(Help::EndOutage(find_outage(&config.cluster, failures, polled_nodes)))

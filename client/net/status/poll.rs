@@ -25,6 +25,8 @@ const THREAD_GRACE_PERIOD: Duration = Duration::from_millis(200);
 const LISTED_ADDRESS_WAIT: Duration = Duration::from_millis(300);
 /// How long [`poll_responsive`] waits after the first reply, in addition to twice the time that this reply has taken.
 const SLOWER_NODES_WAIT: Duration = Duration::from_millis(300);
+/// [`poll_briefly`] follows a timeout, so it must not add much to it.
+const BRIEF_TIMEOUT: Duration = Duration::from_millis(700);
 /// A failure before 90% of the timeout is a real error, such as a refused connection. A later one counts as a timeout.
 const EARLY_FAILURE_FRACTION: f32 = 0.9;
 /// Once any node has replied, retries must fit into a tenth of `--timeout`, counted from the first attempt.
@@ -111,9 +113,9 @@ pub fn poll_responsive(config: &Config) -> Result<Vec<PolledNode>, Error> {
     Ok(polled_nodes)
 }
 
-/// Like [`poll_responsive`], but makes only one attempt.
+/// Like [`poll_responsive`], but makes only one short attempt.
 pub fn poll_briefly(config: &Config) -> Vec<PolledNode> {
-    poll_once(&config.cluster, PROBE_TIMEOUT.min(config.timeout), StopEarly::SoonAfterAnyReply)
+    poll_once(&config.cluster, BRIEF_TIMEOUT.min(config.timeout), StopEarly::SoonAfterAnyReply)
 }
 
 /// Fails if this program could not ask a node. That node must not be taken to be down.

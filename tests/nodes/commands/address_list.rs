@@ -67,7 +67,7 @@ fn timeout_with_a_short_list_says_so() {
 
     let addresses = [&*unused_address(), &node.address, &unused_address()];
     for output in run_until_timeout(&addresses, &[&["append", "ü"]]) {
-        let finding = "\n  CLUSTER lists 3 of 5 nodes";
+        let finding = " CLUSTER lists 3 of 5 nodes";
         assert_eq!(output.status.code(), Some(1), "{output:?}");
         assert!(utf8(&output.stderr).contains(finding), "{output:?}");
         assert!(!utf8(&output.stderr).contains("heal"), "it would not reach node_4 and node_5: {output:?}");

@@ -87,3 +87,15 @@ fn timeout_has_the_reason_that_status_gives() {
     );
     assert_eq!(response.expect_status(503).error(), expected);
 }
+
+/// A read from one node asks the others only at times, so their last replies may be forgotten.
+#[test]
+fn timeout_does_not_blame_a_node_that_answers() {
+    let leader = MockNode::with_status(LEADER_STATUS, |_| reply_line("end-of-faults"));
+    let follower =
+        MockNode::with_status(FOLLOWER_STATUS, |_| reply_line("error no-leader not ready: it is catching up"));
+
+    for output in run_until_timeout(&[&leader.address, &follower.address], &[&["log", "--node", "2"]]) {
+        assert_gave_up(&output, &["node_2 was not ready", "\nhelp: for details, run `"]);
+    }
+}
