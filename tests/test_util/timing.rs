@@ -19,13 +19,19 @@ pub fn cpu_time() -> Duration {
 /// input, and returns the running time.
 ///
 /// An input that is 8 times larger must take less than 32 times as long. Linear growth gives a factor of 8, and
-/// quadratic growth gives 64. Each size is measured three times, and the shortest time counts.
+/// quadratic growth gives 64. Each size is measured up to three times, and the shortest time counts.
 #[track_caller]
 pub fn assert_linear_time(measure: impl Fn(usize) -> Duration) {
-    let best_time = |size| (0..3).map(|_| mean_time(|| measure(size))).min().unwrap_or_default();
-    let (small_input_time, large_input_time) = (best_time(1), best_time(8));
-    println!("{small_input_time:?}, and {large_input_time:?} for eight times the input");
-    assert!(large_input_time < 32 * small_input_time);
+    let small_input_time = (0..3).map(|_| mean_time(|| measure(1))).min().unwrap_or_default();
+
+    for _ in 0..3 {
+        let large_input_time = mean_time(|| measure(8));
+        println!("{small_input_time:?}, and {large_input_time:?} for eight times the input");
+        if large_input_time < 32 * small_input_time {
+            return;
+        }
+    }
+    panic!("the time grows faster than the input");
 }
 
 /// Repeats a measurement until the times add up to 20 ms, and returns their mean. The clock may advance only every few
