@@ -5,6 +5,7 @@
 //! example, the Rust path `crate::raft::log::Log` leads to the file `src/raft/log.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use crate::fail_if_any;
 use crate::project::{read, read_files};
@@ -173,8 +174,13 @@ fn imports_between_submodules(graph: &ImportGraph, table_file: &str) -> ImportGr
     module_graph
 }
 
-/// Builds the import graph of the files in `src` and `client`, without their tests.
+/// Returns the import graph of the files in `src` and `client`, without their tests.
 fn import_graph() -> ImportGraph {
+    static GRAPH: LazyLock<ImportGraph> = LazyLock::new(build_import_graph);
+    GRAPH.clone()
+}
+
+fn build_import_graph() -> ImportGraph {
     let sources = read_files(&["src", "client"], &[".rs"]);
     let files_by_module: BTreeMap<&str, &str> = sources.keys().map(|file| (module_of(file), file.as_str())).collect();
 

@@ -13,7 +13,10 @@ use crate::rust_source::text_before;
 fn files_mentioned_in_comments_exist() {
     let sources = read_files(&["README.md", "src", "client", "tests"], &[".rs", ".md", ".js", ".py"]);
     // A comment may leave out the leading directories.
-    let exists = |name: &str| sources.keys().any(|path| path == name || path.ends_with(&format!("/{name}")));
+    let exists = |name: &str| {
+        let suffix = format!("/{name}");
+        sources.keys().any(|path| path == name || path.ends_with(&suffix))
+    };
 
     let mut errors = Vec::new();
     for (path, text) in &sources {
