@@ -245,6 +245,10 @@ fn readmit_succeeds_unless_majority_lost_disks() {
     });
     wait_until_all_trusted(&cluster);
     restart_with_empty_disks(&mut cluster, &[follower_a, follower_b]);
+    // Until it has seen both new disks, the leader would accept the request, and never commit it.
+    cluster.wait_until("the leader trusts neither follower", || {
+        cluster.status(leader)?.untrusted.filter(|untrusted| untrusted.len() == 2)
+    });
     cluster.wait_until("the readmission is refused", || {
         let reply = cluster.request(leader, &format!("readmit node_{follower_a}")).ok()?;
         matches_pattern(reply.first()?, "error cannot-readmit").then_some(())
