@@ -57,7 +57,8 @@ fn key_routes_write_and_read_lists() {
 
 #[test]
 fn errors_keep_their_status_codes() {
-    let (_cluster, web, ..) = start_cluster_and_server();
+    let cluster = TestCluster::start_with_fixed_leader(1, &[]);
+    let web = WebServer::start(&cluster, &["--timeout", "5"]);
     let json_header = ("Content-Type", "application/json");
     let long_text = "x".repeat(20_000);
     for (status, method, path, headers, body) in [

@@ -165,11 +165,9 @@ fn request_without_its_newline_is_rejected() {
 }
 
 #[test]
-fn errors_keep_their_codes() {
-    let cluster = TestCluster::start_with(3, &SLOW_TIMERS_WITH_PRE_VOTE);
-    let leader = cluster.wait_for_leader();
-    let follower = leader % 3 + 1;
-    let connection = &mut cluster.connect_or_fail(leader);
+fn errors_of_sessions_and_lists_keep_their_codes() {
+    let cluster = TestCluster::start_with_fixed_leader(1, &[]);
+    let connection = &mut cluster.connect_or_fail(1);
     let session = assert_replies(connection, "session", &["session #-*"])[0]["session ".len()..].to_string();
     assert_replies(connection, &format!("append {session} 5 \"x\""), &["error session-gap expected 1"]);
     assert_replies(connection, "append 999999-0000000000000001 1 \"x\"", &["error session-expired"]);
@@ -184,6 +182,14 @@ fn errors_keep_their_codes() {
         assert_replies(connection, &append_1024_strings, &["ok #@#"]);
     }
     assert_replies(connection, "append-to \"k\" \"\"", &["error full"]);
+}
+
+#[test]
+fn errors_keep_their_codes() {
+    let cluster = TestCluster::start_with(3, &SLOW_TIMERS_WITH_PRE_VOTE);
+    let leader = cluster.wait_for_leader();
+    let follower = leader % 3 + 1;
+    let connection = &mut cluster.connect_or_fail(leader);
     // `readmit` applies only to a node that has lost its disk, and a node cannot cut the link to itself.
     assert_replies(connection, &format!("readmit node_{follower}"), &["error not-refused"]);
     assert_replies(connection, &format!("fault cut {leader}"), &["error not-this-cluster"]);
