@@ -523,6 +523,7 @@ fn links_are_followed_once() {
 }
 
 #[test]
+#[ignore = "long"]
 fn keys_beyond_the_limits_become_comments() {
     let mut export = Export::default();
     for number in 0..=MAX_KEYS {

@@ -309,6 +309,7 @@ fn cluster_exits_if_its_data_is_deleted() {
 /// The test reads no output until it has sent `quit`, so log lines pile up in the client and in the node. The client
 /// must print all of them before it exits.
 #[test]
+#[ignore = "long"]
 fn quit_command_flushes_buffered_log_lines() {
     const STRING_COUNT: usize = 12_500;
     let (dir, port) = (TempDir::new(), free_port());

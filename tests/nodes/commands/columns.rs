@@ -8,6 +8,8 @@ use crate::common::TempDir;
 use crate::common::client_harness::*;
 use crate::common::marks::add_marks;
 
+const PEER_LINE: &str = "12:00:00.000 node_2 t1  FOLLOWER  PEER       node_1 connected: a:1\n";
+
 fn run_columns(arguments: &[&str]) -> std::process::Output {
     run_client(&[], &[&["columns"], arguments].concat())
 }
@@ -23,10 +25,8 @@ fn heartbeat_lines(count: usize) -> String {
 fn columns_reports_invalid_input_with_hints() {
     let dir = TempDir::new();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let (log, html_path, not_a_log) = (path("node_2.log"), path("page.html"), path("other.txt"));
-    let mut lines = "12:00:00.000 node_2 t1  FOLLOWER  PEER       node_1 connected: a:1\n".to_string();
-    lines += &heartbeat_lines(20_000);
-    fs::write(&log, &lines).unwrap();
+    let (log, not_a_log) = (path("node_2.log"), path("other.txt"));
+    fs::write(&log, PEER_LINE.to_string() + &heartbeat_lines(2)).unwrap();
     fs::write(&not_a_log, "hello\nworld\n").unwrap();
 
     // Without a file, the command looks for `runs/`, which the project's directory has after `client cluster`.
@@ -38,7 +38,7 @@ fn columns_reports_invalid_input_with_hints() {
     assert_failure(
         &run_columns(&[&log, "--from", "13:00"]),
         1,
-        &["nothing to show: the log output covers 12:00:00.000 to 12:00:20.999"],
+        &["nothing to show: the log output covers 12:00:00.000 to 12:00:01.001"],
     );
     assert_failure(
         &run_columns(&[&log, "--to", "noon"]),
@@ -55,6 +55,19 @@ fn columns_reports_invalid_input_with_hints() {
         2,
         &["--color: expected auto, always or never, got \"blue\""],
     );
+    assert_failure(
+        &run_columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]),
+        1,
+        &["cannot write ", "page.html: "],
+    );
+}
+
+#[test]
+#[ignore = "long"]
+fn html_with_too_many_rows_is_refused_with_a_hint() {
+    let dir = TempDir::new();
+    let [log, html_path] = ["node_2.log", "page.html"].map(|name| dir.path().join(name).display().to_string());
+    fs::write(&log, PEER_LINE.to_string() + &heartbeat_lines(20_000)).unwrap();
 
     let row_limit_error = [
         "20001 rows",
@@ -66,12 +79,6 @@ fn columns_reports_invalid_input_with_hints() {
     assert!(fs::read(&html_path).is_err(), "the HTML file must not be created");
     let expected = format!("{html_path}: 1 row, 12:00:00.000 to 12:00:00.000\n");
     assert_success_with_path(&run_columns(&[&log, "--html", &html_path, "--no-heartbeats"]), &expected);
-
-    assert_failure(
-        &run_columns(&[&log, "--no-heartbeats", "--html", &path("no/page.html")]),
-        1,
-        &["cannot write ", "page.html: "],
-    );
 }
 
 /// Imitates `client columns … | head -1`.

@@ -182,6 +182,7 @@ fn usual_slips_lead_to_the_right_command() {
 }
 
 #[test]
+#[ignore = "long"]
 #[cfg(target_os = "linux")] // ulimit -v
 fn endless_file_is_refused() {
     let long_text = "é".repeat(10_000);

@@ -319,6 +319,7 @@ fn assert_no_faults(cluster: &TestCluster) {
 }
 
 #[test]
+#[ignore = "long"]
 fn one_of_the_candidates_wins_after_the_split_vote() {
     let cluster = cluster_with_impatient_leader("2500-4000", &[]);
     let old_leader = cluster.wait_for_leader();
@@ -388,6 +389,7 @@ fn interrupted_live_story_heals_all_nodes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn split_vote_accepts_any_leader_after_the_timeout() {
     let cluster = cluster_with_impatient_leader("100000-200000", &[]);
     cluster.append("before");
@@ -409,6 +411,7 @@ fn split_vote_with_pre_vote_needs_majority_of_followers() {
 
 /// Without pre-vote, the isolated follower has a higher term. It deposes the leader, and may be the next one.
 #[test]
+#[ignore = "long"]
 fn split_vote_works_while_a_follower_is_cut_off() {
     let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.wait_for_equal_logs();

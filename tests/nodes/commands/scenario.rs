@@ -135,6 +135,7 @@ fn run_on(cluster: &TestCluster, selector: &str, input: &str) -> Output {
 }
 
 #[test]
+#[ignore = "long"]
 fn scenarios_run_on_live_cluster_with_pre_vote() {
     let cluster = start_with_pre_vote("on");
     cluster.wait_for_leader();

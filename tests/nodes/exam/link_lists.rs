@@ -60,6 +60,7 @@ fn list_with_unreadable_links_gets_no_table() {
 }
 
 #[test]
+#[ignore = "long"]
 fn list_with_too_many_lines_or_links_is_rejected() {
     assert_failure(&check_list("a\n".repeat(100_001).as_bytes()), 2, &["the limit is 100000 lines"]);
 

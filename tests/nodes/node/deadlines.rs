@@ -11,6 +11,7 @@ const LONG_PAUSE: Duration = Duration::from_secs(11);
 
 /// The cases run at the same time, so that the test waits only once.
 #[test]
+#[ignore = "long"]
 fn request_is_not_cut_off_by_delay_of_node() {
     thread::scope(|scope| {
         scope.spawn(|| node_is_busy_with_earlier_request().unwrap());

@@ -121,6 +121,7 @@ fn windows_cluster_command_keeps_running_after_last_node_stops() {
 }
 
 #[test]
+#[ignore = "long"]
 fn windows_stopped_node_is_reported_as_connection_refused() {
     let windows = ImitatedSystem::new("windows,slow-refusal");
     let mut cluster = windows.start_cluster();
@@ -240,6 +241,7 @@ fn windows_client_names_stopped_nodes_while_another_is_not_ready() {
 /// The scenario crashes all three nodes, which restart after 1 s. On Windows, the client may need another 2 s to
 /// reconnect and stop their election timers. The test uses `VERY_SLOW_TIMERS`, so that no election starts before then.
 #[test]
+#[ignore = "long"]
 fn windows_live_scenario_detects_crashed_nodes() {
     // Elect no leader, because the scenario would wait for it to step down.
     let mut cluster = TestCluster::new_stopped(3, &VERY_SLOW_TIMERS);

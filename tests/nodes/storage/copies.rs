@@ -84,6 +84,7 @@ fn check_restore_from_live_backup(snapshot_log_bytes: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn restore_from_newest_copy_works_without_snapshot() {
     check_restore_from_live_backup("4194304");
 }

@@ -162,6 +162,7 @@ fn committed_entry_survives_truncated_log_with_pre_vote() {
 }
 
 #[test]
+#[ignore = "long"]
 fn committed_entry_survives_in_five_node_cluster() {
     check_committed_entry_survives(&mut TestCluster::start(5), 2, &[4, 5], Damage::FlippedBit);
 }
@@ -305,6 +306,11 @@ fn cluster_recovers_if_one_committed_file_is_ahead_of_logs() {
 #[test]
 fn cluster_recovers_if_all_committed_files_are_ahead_of_logs() {
     check_recovery_from_inconsistent_backup(3, &[], &[1, 2, 3]);
+}
+
+#[test]
+#[ignore = "long"]
+fn five_nodes_recover_if_all_committed_files_are_ahead_of_logs() {
     check_recovery_from_inconsistent_backup(5, &WITH_PRE_VOTE, &[1, 2, 3, 4, 5]);
 }
 

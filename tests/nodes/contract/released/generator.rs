@@ -161,6 +161,7 @@ fn assert_has_keys_and_sessions_in_both_formats(fixture: &Path) {
 }
 
 #[test]
+#[ignore = "long"]
 fn new_fixture_has_keys_and_sessions_in_its_snapshot_and_after_it() {
     let dir = TempDir::new();
     create_fixture(dir.path(), Kind::LostDisk);

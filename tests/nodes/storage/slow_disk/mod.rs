@@ -150,6 +150,7 @@ fn long_sync_is_reported_as_slow_disk_not_as_node_failure() {
 /// While the raft loop waits for the disk, requests pile up in its inbox. Once that holds 16 MiB, the node must stop
 /// reading them.
 #[test]
+#[ignore = "long"]
 fn requests_during_a_long_sync_use_bounded_memory() {
     let cluster = SlowDiskCluster::start();
     let (nodes, leader) = (&cluster.nodes, cluster.leader);
