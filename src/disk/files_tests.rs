@@ -17,7 +17,7 @@ use super::{
 };
 use crate::store::KvStore;
 use crate::store::snapshot;
-use crate::test_util::{assert_linear_time, cpu_time};
+use crate::test_util::{assert_linear_time, cpu_time, quick_or_long};
 use crate::types::message::StoreChunk;
 use crate::types::{
     Command, Disk, DiskId, Entry, EntryId, KeyWrite, NodeId, Persistent, Record, SnapshotMeta, WriteKind,
@@ -373,7 +373,7 @@ fn a_long_history_of_many_files_is_opened_in_linear_time() {
         let dir = TempDir::new();
         let (mut wal, mut history) = (dir.open().unwrap().wal, History::default());
         history.append(&mut wal, &[vote(1, 1)]);
-        for last in (1..=20 * size as u64).map(|batch| batch * 4) {
+        for last in (1..=quick_or_long(5, 20) * size as u64).map(|batch| batch * 4) {
             let batch: Vec<Record> = (last - 3..=last).map(|index| entry(index, 1, &text)).collect();
             history.append(&mut wal, &batch);
             // The snapshot job is dropped, so all log files are kept.

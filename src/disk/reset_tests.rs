@@ -164,8 +164,9 @@ fn interrupted_reset_lets_no_node_start_with_a_part_of_its_files() {
     use std::io;
 
     use crate::disk::sync::with_mock;
+    use crate::test_util::quick_or_long;
 
-    for failing_sync in 0.. {
+    for failing_sync in (0..).step_by(quick_or_long(4, 1)) {
         let nodes = StoppedNode::samples();
         let dirs: Vec<PathBuf> = nodes.iter().map(|node| node.dir.0.clone()).collect();
 

@@ -13,7 +13,7 @@ use super::log_text::{Corruption, FIRST_FILE, ScannedFile, encode_batch, encode_
 use super::recover::{Recovered, Replay};
 use super::wal::write_at;
 use super::{DiskError, Opened, Owner, open};
-pub(super) use crate::test_util::TempDir;
+pub(super) use crate::test_util::{TempDir, quick_or_long};
 use crate::test_util::{assert_linear_time, cpu_time};
 use crate::types::{ClientId, Command, DiskId, Entry, EntryId, NodeId, Persistent, Record, Session, SnapshotMeta};
 
@@ -305,7 +305,9 @@ fn backup_in_a_subdirectory_is_reported_once() {
 fn torn_tail_on_disk_is_truncated_reported_and_overwritten() {
     let (log, ends) = encode_log(&OWNER, &batches());
     // Each case needs several real syncs, so only some lengths are tested. The `scan` tests cover all of them.
-    for len in (0..log.len()).filter(|len| len % 13 == 0 || ends.iter().any(|end| end.abs_diff(*len) <= 1)) {
+    for len in
+        (0..log.len()).filter(|len| len % quick_or_long(101, 13) == 0 || ends.iter().any(|end| end.abs_diff(*len) <= 1))
+    {
         let dir = TempDir::new();
         fs::write(dir.wal(), &log[..len]).unwrap();
         let mut opened = dir.open().unwrap();

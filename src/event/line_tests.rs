@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::event::Span;
-use crate::test_util::case_count;
+use crate::test_util::{case_count, quick_or_long};
 use crate::text::random::Random;
 use crate::text::round_trip_tests::{assert_canonical, assert_round_trip, random_text};
 use crate::types::{Command, Entry, KeyWrite, WriteKind};
@@ -164,7 +164,7 @@ fn random_command(random: &mut Random) -> Command {
 fn events_with_random_strings_round_trip() {
     let event_with = |kind| Event { at: Duration::ZERO, node: NodeId(1), term: 1, role: Role::Leader, kind };
     let mut random = Random::from_seed(21);
-    for _ in 0..case_count(2_000) {
+    for _ in 0..case_count(quick_or_long(200, 2_000)) {
         let error = event_with(EventKind::Error { text: random_text(&mut random) });
         assert_eq!(error.to_string().parse(), Ok(error));
         let entry = |index| Entry { id: EntryId::new(index, 1), command: random_command(&mut random) };

@@ -6,7 +6,7 @@ use std::io::BufReader;
 use super::*;
 use crate::store::Applied;
 use crate::store::limits::MAX_SESSIONS;
-use crate::test_util::case_count;
+use crate::test_util::{case_count, quick_or_long};
 use crate::text::random::Random;
 use crate::types::checksum::chain_entry;
 use crate::types::{ClusterId, Command, DiskId, DiskRegistration, Entry, KeyWrite, Session, WriteKind};
@@ -155,7 +155,7 @@ fn module_doc_example_is_valid() {
 #[test]
 fn random_stores_round_trip() {
     let mut random = Random::from_seed(11);
-    for round in 0..case_count(8) {
+    for round in 0..case_count(quick_or_long(3, 8)) {
         // The first store is empty.
         let entries = random.below(600 * round.min(1));
         let history = random_history(&mut random, entries);

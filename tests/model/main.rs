@@ -17,6 +17,8 @@
 //! `Raft` needs two messages in one step, so the transcript `replaced-candidate.txt` tests it.
 
 mod bounds;
+#[path = "../test_util/cases.rs"]
+mod cases;
 mod collections;
 mod comparison;
 mod counterexamples;

@@ -3,10 +3,10 @@
 use raft_lab::text::random::Random;
 
 use crate::bounds::{Bounds, Delays};
+use crate::cases::quick_or_long;
 use crate::comparison::Comparison;
 use crate::spec::{Cluster, Delivery, INVARIANTS, Move, Rule, Rules};
 
-const WALKS: u64 = 200;
 const MOVES_PER_WALK: usize = 120;
 
 /// Each of these rules must decide the result of some move, or the walks would not notice if the real code lacked it.
@@ -31,7 +31,7 @@ fn real_nodes_behave_like_the_specification() {
     let factor: u64 = std::env::var("CASES").map_or(1, |text| text.parse().expect("CASES is a number"));
 
     let mut unused_rules = COMPARED_RULES.to_vec();
-    for seed in 0..WALKS * factor {
+    for seed in 0..quick_or_long(50, 200) * factor {
         walk(seed, &mut unused_rules);
     }
     assert_eq!(unused_rules, [], "these rules have decided no move");

@@ -31,6 +31,7 @@ use self::node::{Node, sample_entry};
 use super::files_tests::identity;
 use super::tests::{CLUSTER_SIZE, NODE, OWNER, vote};
 use super::{DiskError, LogPrefix, Wal, committed, log_text, open};
+use crate::test_util::quick_or_long;
 use crate::types::{EntryId, Record};
 
 /// Starts a node, and performs a series of disk operations. Stops at the first error.
@@ -106,7 +107,8 @@ fn corrupt_last_batch_is_saved_before_it_is_removed() {
     assert_survives_power_loss(&start, start_and_append);
 }
 
-/// Checks every power loss during `workload`, during a restart that repairs files, and after a failed sync.
+/// Checks every power loss during `workload`. Also checks those during a restart that repairs files, and after a failed
+/// sync, but all of them only in a long run.
 fn assert_survives_power_loss(start: &Crash, workload: Workload) {
     let mut node = Node::after_crash(start);
     workload(&mut node).unwrap();
@@ -132,7 +134,7 @@ fn assert_survives_power_loss(start: &Crash, workload: Workload) {
     }
 
     // Check the crashes that the first loop has not covered.
-    for crash in more_crashes.difference(&node.crashes) {
+    for crash in more_crashes.difference(&node.crashes).step_by(quick_or_long(11, 1)) {
         crash.check_recovery();
     }
 }

@@ -47,7 +47,7 @@ use super::members::Members;
 use super::state::{TraceItem, VirtualCluster};
 use crate::event::Event;
 use crate::raft::Raft;
-use crate::test_util::{case_count, visible_entries};
+use crate::test_util::{case_count, quick_or_long, visible_entries};
 use crate::text::random::Random;
 use crate::types::NodeId;
 use crate::verify::property::Property;
@@ -82,7 +82,7 @@ fn assert_no_violation(commands: Option<Vec<String>>) {
 
 #[test]
 fn no_easy_level_can_be_solved_in_fewer_moves() {
-    check_levels(|_, min_moves| min_moves <= 8);
+    check_levels(quick_or_long(6, usize::MAX), |_, min_moves| min_moves <= 8);
 }
 
 /// `LEVEL` selects levels by a prefix of their file name. To prove the minimum of the level "gone" and print its
@@ -91,11 +91,11 @@ fn no_easy_level_can_be_solved_in_fewer_moves() {
 #[ignore = "long"]
 fn no_level_can_be_solved_in_fewer_moves() {
     let name_prefix = env::var("LEVEL").unwrap_or_default();
-    check_levels(|name, _| name.starts_with(&name_prefix));
+    check_levels(usize::MAX, |name, _| name.starts_with(&name_prefix));
 }
 
 /// Checks the levels that `is_selected` accepts. It receives the level's file name and its stated number of moves.
-fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
+fn check_levels(max_depth: usize, is_selected: impl Fn(&str, usize) -> bool) {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("client/stories/levels");
     let mut checked_count = 0;
     for file in visible_entries(&dir) {
@@ -103,7 +103,7 @@ fn check_levels(is_selected: impl Fn(&str, usize) -> bool) {
         let text = fs::read_to_string(file.path()).unwrap();
         let min_moves = stated_min_moves(&text);
         if is_selected(&name, min_moves) {
-            check_level(&name, &text, min_moves);
+            check_level(&name, &text, min_moves, max_depth);
             checked_count += 1;
         }
     }
@@ -118,10 +118,12 @@ fn stated_min_moves(level: &str) -> usize {
     first_word.parse().expect("the last goal has a move count")
 }
 
-/// Checks that the level can be solved in `min_moves` moves, and not in fewer.
-fn check_level(name: &str, text: &str, min_moves: usize) {
-    let shorter_search = search(text, Bounds { moves: min_moves - 1, ..Bounds::default() }).unwrap();
-    assert_eq!((shorter_search.depth, &shorter_search.story), (min_moves - 1, &None), "{name} has a shorter solution");
+/// Checks that the level can be solved in `min_moves` moves, and not in fewer. The search for a shorter solution ends
+/// after `max_depth` moves.
+fn check_level(name: &str, text: &str, min_moves: usize, max_depth: usize) {
+    let depth = max_depth.min(min_moves - 1);
+    let shorter_search = search(text, Bounds { moves: depth, ..Bounds::default() }).unwrap();
+    assert_eq!((shorter_search.depth, &shorter_search.story), (depth, &None), "{name} has a shorter solution");
 
     let Some(solution) = find_solution(text, min_moves) else {
         panic!("{name} cannot be solved in {min_moves} moves");
@@ -162,7 +164,7 @@ pub fn nodes_after_story(story: &str) -> Vec<Raft> {
 #[test]
 fn search_model_matches_virtual_cluster() {
     let mut violation_count = 0;
-    for seed in 0..case_count(50) {
+    for seed in 0..case_count(quick_or_long(16, 50)) {
         println!("seed {seed}");
         violation_count += compare_random_run(seed);
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::event::EntryText;
 use crate::play::{Inspector, LineContent, Story, judge, story};
 use crate::raft::Raft;
-use crate::test_util::case_count;
+use crate::test_util::{case_count, quick_or_long};
 use crate::text::random::Random;
 use crate::types::{EntryId, Role, Term};
 use crate::verify::property::Property;
@@ -127,7 +127,7 @@ fn random_story(seed: u64) -> (String, BTreeSet<Property>) {
 #[test]
 fn verdicts_agree_with_the_real_logs() {
     let mut violation_counts = BTreeMap::new();
-    for seed in 0..case_count(200) {
+    for seed in 0..case_count(quick_or_long(80, 200)) {
         let (text, violated) = random_story(seed);
         let played = story(&text);
         assert_eq!(played.error, None, "seed {seed}");

@@ -15,6 +15,7 @@ use crate::node::inbox::Incoming;
 use crate::node::limits::{GROUP_COMMIT_DELAY, GROUP_COMMIT_THRESHOLD};
 use crate::raft::ready::Input;
 use crate::session::change::Change;
+use crate::test_util::quick_or_long;
 use crate::text::random::Random;
 use crate::types::EntryId;
 use crate::wire::peer::decode;
@@ -78,7 +79,7 @@ pub fn clear_trace(world: &mut World) {
 
 #[test]
 fn slow_syncs_do_not_depose_leader() {
-    for seed in 0..4 {
+    for seed in 0..quick_or_long(1, 4) {
         let (mut world, leader) = idle_cluster(seed);
         world.profile.sync_time = SLOW_SYNC;
 

@@ -1,5 +1,6 @@
 //! Helpers for the unit tests in `src`, for fixtures, temporary directories, random cases and CPU time.
 
+mod cases;
 #[cfg(feature = "client")] // most of the manual is in client/docs
 pub mod manual;
 mod temp_dir;
@@ -8,6 +9,7 @@ mod timing;
 use std::path::Path;
 use std::{env, fs};
 
+pub use cases::quick_or_long;
 pub use temp_dir::TempDir;
 pub use timing::{assert_linear_time, cpu_time};
 

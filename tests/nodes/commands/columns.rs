@@ -4,9 +4,9 @@
 use std::fs;
 use std::process::Stdio;
 
-use crate::common::TempDir;
 use crate::common::client_harness::*;
 use crate::common::marks::add_marks;
+use crate::common::{TempDir, quick_or_long};
 
 const PEER_LINE: &str = "12:00:00.000 node_2 t1  FOLLOWER  PEER       node_1 connected: a:1\n";
 
@@ -86,7 +86,8 @@ fn html_with_too_many_rows_is_refused_with_a_hint() {
 fn columns_exits_successfully_when_stdout_is_closed() {
     let dir = TempDir::new();
     let log = dir.path().join("node_2.log");
-    fs::write(&log, heartbeat_lines(20_000)).unwrap();
+    // The output must not fit into the pipe's buffer.
+    fs::write(&log, heartbeat_lines(quick_or_long(4000, 20_000))).unwrap();
     let mut command = client_command(&[], &["columns", log.to_str().unwrap()]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());

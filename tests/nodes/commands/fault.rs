@@ -4,7 +4,8 @@ use std::process::{Child, Output, Stdio};
 use std::thread;
 
 use crate::common::{
-    SLOW_TIMERS, SLOW_TIMERS_WITH_PRE_VOTE, TempDir, TestCluster, binary_path, clean_command, shorten_client_path,
+    SLOW_TIMERS, SLOW_TIMERS_WITH_PRE_VOTE, TempDir, TestCluster, binary_path, clean_command, quick_or_long,
+    shorten_client_path,
 };
 use raft_lab::event::EventKind;
 use raft_lab::types::Role;
@@ -272,8 +273,9 @@ fn assert_few_faults_and_no_restart(cluster: &TestCluster) {
 /// All clusters run at the same time, so that the test waits only once.
 #[test]
 fn split_vote_stops_no_node_and_logs_few_faults() {
+    let clusters = [(3, "off"), (3, "on"), (5, "off"), (5, "on")];
     thread::scope(|scope| {
-        for (size, pre_vote) in [(3, "off"), (3, "on"), (5, "off"), (5, "on")] {
+        for (size, pre_vote) in clusters.into_iter().take(quick_or_long(2, 4)) {
             scope.spawn(move || check_log_output_of_split_vote(size, pre_vote));
         }
     });

@@ -9,10 +9,10 @@ use raft_lab::text::{is_hidden, unquote};
 use raft_lab::types::{MAX_TEXT_BYTES, WriteKind};
 
 use crate::common::client_harness::{assert_failure, client_command, run_client, unused_address, utf8};
-use crate::common::{TestCluster, sample};
+use crate::common::{TestCluster, quick_or_long, sample};
 
-/// Returns random strings, many of which need escapes. The last string consists of `max_bytes` control characters, so
-/// its quoted form is as long as possible.
+/// Returns random strings, many of which need escapes. In a long run, the last string consists of `max_bytes` control
+/// characters, so its quoted form is as long as possible.
 fn random_strings(max_bytes: usize) -> Vec<String> {
     let mut rng = Random::from_seed(sample::test_seed());
     let invisible_chars: Vec<char> = ('\0'..='\u{ffff}').filter(|c| is_hidden(*c)).collect();
@@ -22,9 +22,9 @@ fn random_strings(max_bytes: usize) -> Vec<String> {
         1 => syntax_pieces[rng.below(syntax_pieces.len() as u64) as usize].to_string(),
         _ => char::from_u32(rng.below(0x11_0000) as u32).unwrap_or('x').to_string(),
     };
-    (0..200)
+    (0..quick_or_long(60, 200))
         .map(|number| (0..number % 12).map(|_| random_piece()).collect())
-        .chain(["\u{1f}".repeat(max_bytes)])
+        .chain(["\u{1f}".repeat(quick_or_long(1000, max_bytes))])
         .collect()
 }
 

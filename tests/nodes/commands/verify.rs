@@ -12,7 +12,7 @@ use std::io::Write;
 use std::process::{Output, Stdio};
 
 use crate::common::marks::add_marks;
-use crate::common::{TempDir, binary_path, clean_command};
+use crate::common::{TempDir, binary_path, clean_command, quick_or_long};
 use raft_lab::event::mark::Mark;
 use raft_lab::types::EntryId;
 use raft_lab::types::checksum::{Content, chain};
@@ -361,7 +361,8 @@ fn file_with_several_runs_gets_worst_verdict() {
 fn gap_is_reported_for_its_own_run() {
     let text = add_marks(&(valid_output() + &valid_output().replace(" 000000000000000", " 100000000000000")));
     let lines: Vec<&str> = text.lines().collect();
-    for (run, offset) in [0, 1].into_iter().flat_map(|run| [0, 2, 3, 6].map(|offset| (run, offset))) {
+    let places = [0, 1].into_iter().flat_map(|run| [0, 2, 3, 6].map(|offset| (run, offset)));
+    for (run, offset) in places.step_by(quick_or_long(3, 1)) {
         let index = run * lines.len() / 2 + offset;
         let line = lines[index];
         for replacement in
@@ -393,7 +394,7 @@ fn excerpt_of_run_counts_as_one_run() {
     for log in [include_str!("../logs/lab.log"), include_str!("../logs/five-nodes.log")] {
         let lines: Vec<&str> = log.split_inclusive('\n').collect();
         for length in [20, 50, 120] {
-            for excerpt in lines.windows(length).step_by(3).map(<[&str]>::concat) {
+            for excerpt in lines.windows(length).step_by(quick_or_long(23, 3)).map(<[&str]>::concat) {
                 assert_eq!(count_runs(&[&excerpt]), 1, "{excerpt}");
             }
         }
@@ -411,7 +412,8 @@ fn excerpt_of_run_counts_as_one_run() {
 #[cfg(target_os = "linux")] // /proc
 fn memory_is_a_small_multiple_of_the_input() {
     let heartbeat = "12:01:00.000 node_3 t2  FOLLOWER  HEARTBEAT  received from leader node_2\n";
-    let text = add_marks(&format!("{}\n{}", valid_output().trim_end(), heartbeat.repeat(40_000)));
+    let text =
+        add_marks(&format!("{}\n{}", valid_output().trim_end(), heartbeat.repeat(quick_or_long(10_000, 40_000))));
     let dir = TempDir::new();
     let path = dir.path().join("long run.log");
     fs::write(&path, &text).unwrap();

@@ -9,6 +9,7 @@ use raft_lab::verify::logs::LiveChecker;
 use raft_lab::verify::property::Property;
 
 use super::verify::{assert_fits_terminal, run_verify};
+use crate::common::quick_or_long;
 
 struct Row {
     /// The text of the row, for error messages.
@@ -98,7 +99,7 @@ fn each_row_gets_exactly_its_result() {
 
 #[test]
 fn order_in_the_file_neither_causes_nor_hides_a_failure() {
-    for Row { source, mut lines, expected } in rows() {
+    for Row { source, mut lines, expected } in rows().into_iter().step_by(quick_or_long(5, 1)) {
         lines.reverse();
         let result = verify(&lines);
         assert_eq!(result[0].starts_with("1 FAIL"), expected[0].starts_with("1 FAIL"), "{source}\n{result:#?}");

@@ -7,6 +7,8 @@
 //! - `unix` pauses and resumes the nodes.
 
 pub mod browser;
+#[path = "../../test_util/cases.rs"]
+mod cases;
 pub mod checker;
 pub mod client_harness;
 mod connection;
@@ -48,6 +50,7 @@ use std::time::Duration;
 use raft_lab::event::mark::{Mark, Marker};
 use raft_lab::text::unpoisoned;
 
+pub use cases::quick_or_long;
 pub use connection::{Connection, while_sending_slowly};
 pub use kill_on_drop::KillOnDrop;
 use late_lines::{collect_lines, line_delay_from_env};

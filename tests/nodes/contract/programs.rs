@@ -8,7 +8,9 @@ use std::process::{Command, Output, Stdio};
 
 use super::line_protocol::assert_log_line;
 use super::{NODE_VERSION_OUTPUT, assert_json_members, assert_pattern, matches_pattern};
-use crate::common::{SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, free_port, unescape_paths};
+use crate::common::{
+    SLOW_TIMERS, TempDir, TestCluster, binary_path, clean_command, free_port, quick_or_long, unescape_paths,
+};
 
 pub fn utf8(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).unwrap_or_else(|error| panic!("{error}"))
@@ -185,7 +187,10 @@ fn diagnostic_and_fault_commands_keep_their_interface() {
         ["--clients", "2", "--size", "10", "--pipeline", "1", "--reads", "50", "--key", "k", "--seconds", "60"];
     let json = expect_exit(
         0,
-        make_client(&[&["bench", "--json", "--count", "200", "--history", &history_path], &workload[..]].concat()),
+        make_client(
+            &[&["bench", "--json", "--count", quick_or_long("50", "200"), "--history", &history_path], &workload[..]]
+                .concat(),
+        ),
         "",
     );
     assert_json_members(&json, BENCH_MEMBERS);

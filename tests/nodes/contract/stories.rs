@@ -7,6 +7,7 @@ use raft_lab::event::mark::Mark;
 use raft_lab::text::checksum::crc32;
 
 use super::programs::{client_command, expect_exit};
+use crate::common::quick_or_long;
 use crate::common::web::json::Json;
 use crate::common::web::json_member;
 
@@ -115,7 +116,8 @@ fn mask_disk_ids(line: &str) -> String {
 
 #[test]
 fn released_links_produce_same_log_lines() {
-    for row in RELEASED_LINKS.lines().filter(|row| !row.is_empty() && !row.starts_with('#')) {
+    let rows = RELEASED_LINKS.lines().filter(|row| !row.is_empty() && !row.starts_with('#'));
+    for row in rows.step_by(quick_or_long(5, 1)) {
         let (_, link) = row.split_once(' ').unwrap();
         assert_eq!(expected_row(link), row, "this link no longer plays the same story");
     }

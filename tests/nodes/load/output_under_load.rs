@@ -19,7 +19,9 @@ use raft_lab::verify::logs::{LogReader, Verdict, check_properties};
 use crate::common::proxy::Proxy;
 #[cfg(unix)]
 use crate::common::terminal::Terminal;
-use crate::common::{KillOnDrop, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, wait_until};
+use crate::common::{
+    KillOnDrop, TEST_TIMEOUT, TestCluster, VERY_SLOW_TIMERS, client_harness, quick_or_long, wait_until,
+};
 
 const NO_SNAPSHOTS_SLOW_TIMERS: [(&str, &str); 3] =
     [("SNAPSHOT_LOG_BYTES", "1073741824"), VERY_SLOW_TIMERS[0], VERY_SLOW_TIMERS[1]];
@@ -74,15 +76,15 @@ fn items_with_own_line(events: &[Event]) -> [Vec<usize>; 2] {
 
 #[test]
 fn every_node_logs_append_and_commit_of_each_entry() {
-    const ITEM_COUNT: usize = 2000;
+    let item_count = quick_or_long(600, 2000);
     let mut cluster = TestCluster::start_with(3, &NO_SNAPSHOTS_SLOW_TIMERS);
     let lagging = cluster.other_nodes(cluster.wait_for_leader())[0];
     cluster.kill(lagging);
-    append_items(&cluster, 0..ITEM_COUNT);
+    append_items(&cluster, 0..item_count);
     cluster.start_node(lagging);
-    let expected: Vec<usize> = (0..ITEM_COUNT).collect();
+    let expected: Vec<usize> = (0..item_count).collect();
     for node in 1..=3 {
-        cluster.wait_for_log_lines(node, &format!("\"item{}\"", ITEM_COUNT - 1), 2);
+        cluster.wait_for_log_lines(node, &format!("\"item{}\"", item_count - 1), 2);
         assert!(items_with_own_line(&cluster.events(node)) == [expected.clone(), expected.clone()], "node_{node}");
     }
     cluster.assert_no_violations();
@@ -130,7 +132,7 @@ fn followers_commit_last_entry_of_burst_without_heartbeat() {
         TestCluster::start_with(3, &[("ELECTION_TIMEOUT_MS", "500000-600000"), ("HEARTBEAT_INTERVAL_MS", "200000")]);
     let leader = cluster.wait_for_leader();
     let mut connection = cluster.connect_or_fail(leader);
-    for burst in 0..10 {
+    for burst in 0..quick_or_long(2, 10) {
         // Alternate between sending 40 strings one by one and sending them in one batch.
         let (batch_count, batch_size) = if burst % 2 == 0 { (40, 1) } else { (1, 40) };
         let mut reply = String::new();

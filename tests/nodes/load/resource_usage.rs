@@ -6,9 +6,9 @@ use std::time::Duration;
 #[cfg(target_os = "linux")]
 use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt};
 
-use crate::common::TestCluster;
 #[cfg(target_os = "linux")]
 use crate::common::proc_status_value;
+use crate::common::{TestCluster, quick_or_long};
 use raft_lab::event::EventKind;
 use raft_lab::wire::client::NodeStatus;
 
@@ -30,7 +30,7 @@ fn statuses(cluster: &TestCluster) -> Vec<NodeStatus> {
 fn concurrent_appends_share_syncs_and_messages() {
     use crate::common::client_harness::run_client;
 
-    const APPENDS: usize = 3200;
+    let appends = quick_or_long(960, 3200);
     let slow_disk = crate::storage::slow_disk::SlowDiskCluster::start();
     slow_disk.set_sync_delay_ms(20);
     let (cluster, leader) = (&slow_disk.nodes, slow_disk.leader);
@@ -38,11 +38,11 @@ fn concurrent_appends_share_syncs_and_messages() {
 
     // The clients run in another process, so that their connections do not count towards the tests' limit on open
     // files. Each client has one request in flight, so a batch can only combine requests of different clients.
-    let workload = ["bench", "--key=log", "--clients=64", "--pipeline=1", "--size=27", &format!("--count={APPENDS}")];
+    let workload = ["bench", "--key=log", "--clients=64", "--pipeline=1", "--size=27", &format!("--count={appends}")];
     let time_limits = ["--seconds=600", "--timeout=180"];
     let output = run_client(&[&cluster.peer_list()], &[&workload[..], &time_limits].concat());
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(cluster.wait_for_equal_logs().len(), APPENDS + 1, "{output:?}");
+    assert_eq!(cluster.wait_for_equal_logs().len(), appends + 1, "{output:?}");
 
     for (before, after) in before.iter().zip(statuses(cluster)) {
         let (syncs, entries) = (after.syncs - before.syncs, after.commit - before.commit);
@@ -68,9 +68,10 @@ fn concurrent_appends_share_syncs_and_messages() {
 /// times the last size. The test allows 12/7, which is about 1.7.
 #[test]
 fn snapshot_write_amplification_is_bounded() {
-    let cluster = TestCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", "20000"), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
+    let (log_bytes, string_count) = quick_or_long(("5000", 90), ("20000", 300));
+    let cluster = TestCluster::start_with(1, &[("SNAPSHOT_LOG_BYTES", log_bytes), STABLE_TIMERS[0], STABLE_TIMERS[1]]);
     cluster.wait_for_leader();
-    for number in 0..300 {
+    for number in 0..string_count {
         cluster.append(&format!("{number} {}", "x".repeat(1000)));
     }
     let snapshot_sizes = |cluster: &TestCluster| -> Vec<u64> {

@@ -21,7 +21,7 @@ use self::transformations::{
 use super::released::format_as_old_release;
 use crate::event::Event;
 use crate::event::mark::Mark;
-use crate::test_util::case_count;
+use crate::test_util::{case_count, quick_or_long};
 use crate::text::random::Random;
 use crate::verify::logs::{Hole, LogReader, Logs, Verdict, check_properties};
 
@@ -45,14 +45,14 @@ pub enum Expected {
     NoViolation,
 }
 
-/// Applies each transformation to one run, and every fourth transformation also to a pair of runs.
+/// Applies each transformation to one run, and some transformations also to a pair of runs.
 #[test]
 fn transformed_logs_show_no_violation() {
     let mut rng = Random::from_seed(1);
     for (index, transformation) in TRANSFORMATIONS.into_iter().enumerate() {
         let run_index = index % SAVED_RUNS.len();
         check_transformation(&[run_index], transformation, &mut rng);
-        if index % 4 == 0 {
+        if index % quick_or_long(16, 4) == 0 {
             let next_run_index = (index + 1) % SAVED_RUNS.len();
             check_transformation(&[run_index, next_run_index], transformation, &mut rng);
         }
@@ -115,7 +115,7 @@ fn run_that_is_wrapped_at_spaces_has_the_same_events() {
     };
     let lines: Vec<&str> = output.lines().collect();
     let expected = events_in(join_lines(&lines));
-    for width in 50..100 {
+    for width in (50..100).step_by(quick_or_long(7, 1)) {
         for line_break in ["\n", " \r\n"] {
             assert_eq!(events_in(wrap_at_spaces(&lines, width, line_break)), expected, "width {width}");
         }
@@ -127,7 +127,7 @@ fn run_that_is_wrapped_at_spaces_has_the_same_events() {
 #[test]
 fn saved_text_gives_the_same_result() {
     let mut rng = Random::from_seed(4);
-    for (index, (label, _, transform)) in TRANSFORMATIONS.into_iter().enumerate() {
+    for (index, (label, _, transform)) in TRANSFORMATIONS.into_iter().enumerate().step_by(quick_or_long(5, 1)) {
         let files = transform(&node_lines(SAVED_RUNS[index % SAVED_RUNS.len()]), &mut rng);
         let logs = read_files(LogReader::keeping_text(), &files).finish();
         let reread_logs = read_files(LogReader::new(), &[logs.texts.join("\n")]).finish();
@@ -152,12 +152,12 @@ impl LineCounts {
     }
 }
 
-/// Removes each line in turn. The checker must report exactly the removed line as missing. The exception is the last
+/// Removes one line at a time. The checker must report exactly the removed line as missing. The exception is the last
 /// line of a process, whose loss cannot be detected.
 #[test]
 fn missing_line_is_reported_with_its_line_number() {
     let lines = node_lines(SAVED_RUNS[0]);
-    for (line_index, line) in lines.iter().enumerate() {
+    for (line_index, line) in lines.iter().enumerate().step_by(quick_or_long(11, 1)) {
         let text = join_lines(&[&lines[..line_index], &lines[line_index + 1..]].concat());
         let runs = assert_result(&[text], NoViolation, line);
         let mut missing_ranges = Vec::new();
@@ -196,7 +196,7 @@ fn output_converted_to_old_format_passes() {
 fn transformed_output_of_old_release_shows_no_violation() {
     let lines = node_lines(OLD_RELEASE_OUTPUT);
     let mut rng = Random::from_seed(3);
-    for (label, _, transform) in TRANSFORMATIONS {
+    for (label, _, transform) in TRANSFORMATIONS.into_iter().step_by(quick_or_long(5, 1)) {
         // These transformations add marks, so their result would no longer be in the old format.
         if label.contains("clock") {
             continue;

@@ -7,7 +7,7 @@ use crate::event::mark::Marker;
 use crate::event::notice::{NotLeader, Notice};
 use crate::event::{EntryText, Event, EventKind, Source, Span};
 use crate::simulation::profile::pick;
-use crate::test_util::case_count;
+use crate::test_util::{case_count, quick_or_long};
 use crate::text::quote;
 use crate::text::random::Random;
 use crate::types::{Command, Entry, EntryId, KeyWrite, NodeId, Role, WriteKind};
@@ -65,7 +65,7 @@ fn read(text: String) -> Logs {
 
 #[test]
 fn intact_lines_are_read_as_printed() {
-    for seed in 0..case_count(20) {
+    for seed in 0..case_count(quick_or_long(4, 20)) {
         let mut rng = Random::from_seed(seed);
         let mut events = vec![START.parse::<Event>().unwrap()];
         for second in 1..50 {

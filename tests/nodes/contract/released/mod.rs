@@ -23,7 +23,7 @@ use std::thread;
 
 use super::programs::{client_command, expect_exit, node_command, run_with_stdin, utf8};
 use crate::common::client_harness::{assert_success, run_client};
-use crate::common::{TempDir, TestCluster, copy_dir, free_port, manual, unescape_paths};
+use crate::common::{TempDir, TestCluster, copy_dir, free_port, manual, quick_or_long, unescape_paths};
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -36,6 +36,15 @@ fn subdirs(path: &Path) -> Vec<PathBuf> {
 
 fn all_fixtures() -> Vec<PathBuf> {
     subdirs(&releases_dir()).iter().flat_map(|release_dir| subdirs(release_dir)).collect()
+}
+
+/// Returns all fixtures in a long run, and otherwise one for each data format.
+fn selected_fixtures() -> Vec<PathBuf> {
+    let fixtures = all_fixtures();
+    assert!(fixtures.len() >= 6, "{fixtures:?}");
+
+    let one_per_format = ["98df1f8/lost-disk", "9d9a8876/lost-disk"].map(|name| releases_dir().join(name));
+    quick_or_long(one_per_format.to_vec(), fixtures)
 }
 
 /// Returns the fixtures that have the file or directory `name`.
@@ -128,11 +137,9 @@ fn data_of_every_release_opens_without_loss() {
     if let Ok(commit) = std::env::var("ADD_RELEASED") {
         generator::create_fixtures(&releases_dir().join(commit));
     }
-    let fixtures = all_fixtures();
-    assert!(fixtures.len() >= 6, "{fixtures:?}");
     // Check only three fixtures at a time, to stay below the limit on open files. A cluster needs about 11 files, and
     // the default limit on macOS is 256 for all tests together.
-    for batch in fixtures.chunks(3) {
+    for batch in selected_fixtures().chunks(3) {
         thread::scope(|scope| {
             batch.iter().for_each(|fixture| drop(scope.spawn(|| check_fixture_opens_without_loss(fixture))))
         });
@@ -155,7 +162,7 @@ fn data_of_every_release_can_be_exported() {
     let dir = TempDir::new();
     let file = dir.path().join("export.txt");
 
-    for fixture in all_fixtures() {
+    for fixture in selected_fixtures() {
         println!("{}", fixture.display());
         let export = run_client(&[], &["export", fixture.to_str().unwrap()]);
         assert!(export.status.success() && utf8(&export.stderr).starts_with("exported "), "{export:?}");
