@@ -66,8 +66,13 @@ fn status_advises_no_deletion_for_the_disk_of_another_cluster() {
 fn timeout_has_the_reason_that_status_gives() {
     let cluster = TestCluster::start_with_fixed_leader(3, &[("FAULTS", "on")]);
     cluster.append("eins");
-    assert_eq!(cluster.inject_fault(1, "hold 2 3").unwrap(), "ok fault");
-    let reason = "Cannot commit: node_1 is the leader of term 1, but it is cut off from node_2, node_3";
+    let leader = cluster.wait_for_leader();
+    let term = cluster.status(leader).unwrap().term;
+    let [a, b] = cluster.other_nodes(leader)[..] else { panic!("three nodes") };
+
+    assert_eq!(cluster.inject_fault(leader, &format!("hold {a} {b}")).unwrap(), "ok fault");
+    let reason =
+        format!("Cannot commit: node_{leader} is the leader of term {term}, but it is cut off from node_{a}, node_{b}");
 
     let status = run_client(&[&cluster.peer_list()], &["status"]);
     assert!(utf8(&status.stdout).ends_with(&format!("\n{reason}.\n")), "{status:?}");
