@@ -282,7 +282,12 @@ fn scenario_waits_for_lagging_follower() {
         cluster.wait_until("a new leader is elected", || cluster.leader().filter(|leader| *leader != 1));
     }
     cluster.inject_fault(1, "cut 2 3").unwrap();
-    cluster.append("node_1 lacks this");
+    // `cluster.append` would first wait for node_1, if that is a stale leader.
+    cluster.wait_until("the new leader commits", || {
+        let leader = cluster.leader().filter(|leader| *leader != 1)?;
+        let reply = cluster.request(leader, "append \"node_1 lacks this\"").ok()?;
+        reply.first()?.starts_with("ok ").then_some(())
+    });
     let output = run_client(
         &[&["--cluster", &cluster.peer_list(), "scenario", "typical-run", "--quiet"], &SLOW_TIMER_FLAGS[..]].concat(),
         b"",
