@@ -82,7 +82,7 @@ fn assert_no_violation(commands: Option<Vec<String>>) {
 
 #[test]
 fn no_easy_level_can_be_solved_in_fewer_moves() {
-    check_levels(quick_or_long(6, usize::MAX), |_, min_moves| min_moves <= 8);
+    check_levels(quick_or_long(4, usize::MAX), |_, min_moves| min_moves <= 8);
 }
 
 /// `LEVEL` selects levels by a prefix of their file name. To prove the minimum of the level "gone" and print its

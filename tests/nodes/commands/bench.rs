@@ -105,6 +105,7 @@ fn bench_rejects_invalid_arguments() {
 }
 
 #[test]
+#[ignore = "long"]
 fn bench_finds_leader_via_follower_despite_frozen_node() {
     let cluster = TestCluster::start_with_fixed_leader(3, &[]);
     cluster.wait_until_all_nodes_trusted();

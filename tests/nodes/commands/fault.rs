@@ -132,6 +132,7 @@ fn faults_are_described_logged_and_shown_in_status() {
 
 /// The client must identify each node by the id in the node's status, not by its position in the address list.
 #[test]
+#[ignore = "long"]
 fn commands_find_nodes_when_addresses_are_reordered() {
     let cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
@@ -228,6 +229,7 @@ fn partition_isolates_minority_until_healed() {
 }
 
 #[test]
+#[ignore = "long"]
 fn split_vote_works_with_two_candidates_and_two_voters() {
     let cluster = TestCluster::start_with(5, &SLOW_TIMERS);
     let leader = cluster.wait_for_leader();
@@ -349,6 +351,7 @@ fn spawn_client(cluster: &TestCluster, arguments: &[&str]) -> Child {
 }
 
 #[test]
+#[ignore = "long"]
 fn interrupted_split_vote_heals_all_nodes() {
     let cluster = cluster_with_impatient_leader("100000-200000", &[]);
     let client = spawn_client(&cluster, &["split-vote"]);
@@ -377,6 +380,7 @@ fn client_that_has_healed_leaves_later_faults_alone() {
 
 /// The crashed node is on its second connection by then.
 #[test]
+#[ignore = "long"]
 fn interrupted_live_story_heals_all_nodes() {
     let cluster = cluster_with_impatient_leader("2500-4000", &[]);
     let dir = TempDir::new();

@@ -142,6 +142,7 @@ fn get_restarts_when_list_changes_between_pages() {
 }
 
 #[test]
+#[ignore = "long"]
 fn error_for_list_that_keeps_changing_suggests_pausing_the_writer() {
     let node = MockNode::with_status(LEADER_STATUS, |line| {
         let next = if line.contains("from=2") { 3 } else { 2 };

@@ -204,6 +204,7 @@ fn assert_client_succeeds(cluster: &TestCluster, arguments: &[&str]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn log_follow_switches_to_node_with_newer_entries() {
     let mut cluster = TestCluster::start_with(3, &SLOW_TIMERS);
     cluster.append("first");
@@ -243,6 +244,7 @@ fn log_follow_times_out_only_with_explicit_timeout() {
 
 #[test]
 #[cfg(unix)] // SIGSTOP
+#[ignore = "long"]
 fn client_retries_after_suspension_beyond_timeout() {
     use crate::common::send_signal;
 

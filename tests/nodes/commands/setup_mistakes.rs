@@ -36,6 +36,7 @@ fn stopped_node_of_a_new_cluster_only_needs_a_start() {
 }
 
 #[test]
+#[ignore = "long"]
 fn node_that_nobody_can_connect_to_is_named() {
     let mut cluster = TestCluster::start_two_of_three();
     let wrong_address = SocketAddr::from(([127, 0, 0, 1], free_port()));

@@ -80,6 +80,7 @@ fn wait_for_earlier_write_counts_towards_timeout() {
 
 /// The mock is the leader at the end of a slow link: it receives each write, and no answer arrives in time.
 #[test]
+#[ignore = "long"]
 fn timeout_after_a_wait_is_blamed_on_the_earlier_write() {
     let node = MockNode::with_status(LEADER_STATUS, |line| match line {
         "session" => reply_line(SESSION_REPLY.trim_end()),
