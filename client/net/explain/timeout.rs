@@ -105,6 +105,10 @@ fn describe_problems(route: &Route<Connection>) -> Vec<String> {
         let problem = endpoint_problem(route, endpoint);
         descriptions.push(format!("{label}: {problem}"));
     }
+
+    if let Target::NodeAsLeader(_) = route.target {
+        descriptions.push("no other node was tried".to_string());
+    }
     descriptions
 }
 
