@@ -373,10 +373,9 @@ fn cluster_recovers_when_node_addresses_change(cluster: &ComposeCluster) {
     let minority_write =
         capture_output(compose(&["run", "--rm", "-T", "client", "--timeout", "4"]).args(["append", "alone"]));
     assert_eq!(minority_write.status.code(), Some(1), "{minority_write:?}");
-    assert!(
-        String::from_utf8_lossy(&minority_write.stderr).contains("; node_1 and node_2 are unreachable"),
-        "{minority_write:?}"
-    );
+    for part in ["; node_1 and node_2 are unreachable", "\n  Cannot commit: only 1 of 3 nodes is responding"] {
+        assert!(String::from_utf8_lossy(&minority_write.stderr).contains(part), "{minority_write:?}");
+    }
     // Start the containers in reverse order, so that Docker is likely to swap their IP addresses.
     docker(&["container", "start", "node_2"]);
     docker(&["container", "start", "node_1"]);

@@ -26,8 +26,15 @@ pub fn poll_if_useful(route: &Route<Connection>, config: &Config) -> Vec<PolledN
     }
 
     let mut polled_nodes = poll_briefly(config);
-    for node in &mut polled_nodes {
+    // The route's endpoints start with the same addresses, in the same order.
+    for (node, endpoint) in polled_nodes.iter_mut().zip(&route.endpoints().all) {
         node.query_faults();
+
+        // Docker can take longer than the poll to say that the name of a stopped container does not resolve.
+        let problem = endpoint_problem(route, endpoint);
+        if node.status.is_err() && problem.kind.is_stopped() {
+            node.status = Err(problem);
+        }
     }
     polled_nodes
 }
