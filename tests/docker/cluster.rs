@@ -212,6 +212,15 @@ impl ComposeCluster {
         })
     }
 
+    /// Waits until the server in `container` is listening, and returns the URLs that it then prints. Compose starts it
+    /// last, on a busy machine even after the demo has exited.
+    pub fn wait_for_web_server(&self, container: &str) -> String {
+        wait_for(&format!("{container} prints its URLs"), || {
+            let output = docker(&["logs", container]);
+            output.contains(" at http://").then_some(output)
+        })
+    }
+
     /// Runs `client status` in the container `node`, and returns the status of each node that responds.
     pub fn node_statuses(&self, node: &str) -> Vec<NodeStatus> {
         let reply =

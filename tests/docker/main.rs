@@ -283,11 +283,16 @@ fn check_typical_run(cluster: &ComposeCluster) {
     let first_reply = demo_output.lines().find(|line| line.starts_with("ok ")).unwrap_or_default();
     assert!(first_reply.starts_with("ok 2@"), "{demo_output}");
     let leader = cluster.wait_until_settled(&THREE_NODES);
-    let closing_text = format!("The leader is {0}.\nThe web page: http://localhost:{HTTP_BASE_PORT}/\n", leader.node);
+    let leader_text = format!("The leader is {}.\n", leader.node);
     assert!(
-        demo_output.contains(&closing_text) && demo_output.ends_with(&format!("container stop {}`.\n", leader.node)),
+        demo_output.contains(&leader_text) && demo_output.ends_with(&format!("container stop {}`.\n", leader.node)),
         "{demo_output}"
     );
+    // The demo names the page only if `web` is listening, and it may have ended before that. So run it again.
+    cluster.wait_for_web_server("web");
+    let closing_text = format!("{leader_text}The web page: http://localhost:{HTTP_BASE_PORT}/\n");
+    let second_output = docker(&["container", "start", "--attach", "client"]);
+    assert!(second_output.contains(&closing_text), "{second_output}");
     assert!(
         capture_output(Command::new("docker").args(["logs", "client"])).stderr.is_empty(),
         "the demo printed to stderr"
@@ -467,7 +472,7 @@ fn http_request(port: u16, method_and_path: &str, headers: &str, body: &str) -> 
 fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
     let config = run_ok(&mut compose(&["config"]));
     assert_eq!(config.matches("context:").count(), 1, "exactly one service must build the image:\n{config}");
-    let urls = docker(&["logs", "web"]) + &docker(&["logs", "web_five"]);
+    let urls = cluster.wait_for_web_server("web") + &cluster.wait_for_web_server("web_five");
     for (node, port) in FIVE_NODES.iter().zip(HTTP_BASE_PORT..) {
         assert!(urls.contains(&format!("{node} at http://localhost:{port}\n")), "{urls}");
         assert_eq!(http_request(port, "GET /", "", "").0, "200", "the printed URL must serve the page");
@@ -541,7 +546,7 @@ fn port_conflict_affects_only_web_service(cluster: &ComposeCluster) {
     let ports = format!("{}-{}", HTTP_BASE_PORT + 20, HTTP_BASE_PORT + 22);
     run_ok(compose(&["up", "-d"]).env("HTTP_PORTS", ports));
     assert_eq!(http_request(HTTP_BASE_PORT + 21, "GET /", "", "").0, "200");
-    let web_output = docker(&["logs", "web"]);
+    let web_output = cluster.wait_for_web_server("web");
     assert!(
         web_output.contains(&format!("for a browser: http://localhost:{}/\n", HTTP_BASE_PORT + 20)),
         "{web_output}"
