@@ -3,11 +3,14 @@
 use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use super::{EmptiedDir, ResetError, reset};
+#[cfg(unix)]
 use crate::disk::crash_tests::rotated_log;
-use crate::disk::files_tests::{History, names, sample_log};
+use crate::disk::files_tests::names;
+#[cfg(unix)]
+use crate::disk::files_tests::{History, sample_log};
 use crate::disk::tests::TempDir;
 
 type Files = BTreeMap<String, Vec<u8>>;
@@ -162,6 +165,7 @@ impl StoppedNode {
 fn interrupted_reset_lets_no_node_start_with_a_part_of_its_files() {
     use std::cell::Cell;
     use std::io;
+    use std::path::PathBuf;
 
     use crate::disk::sync::with_mock;
     use crate::test_util::quick_or_long;

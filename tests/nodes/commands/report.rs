@@ -6,6 +6,7 @@ use std::process::Output;
 use super::cluster::client_command;
 use crate::common::browser::{Browser, file_url};
 use crate::common::client_harness::{assert_failure, utf8};
+#[cfg(unix)]
 use crate::common::terminal::Terminal;
 use crate::common::{TempDir, TestCluster, wait_until};
 
@@ -254,6 +255,7 @@ fn checklist_has_one_row_per_example_with_its_times_for_columns() {
 
 /// `docker exec -t` gives standard output and standard error one terminal, and the user redirects all of it.
 #[test]
+#[cfg(unix)]
 #[ignore = "needs python3"]
 fn page_on_a_terminal_has_no_messages_in_it() {
     let dir = with_runs(&[BY_HAND, BY_HAND]);
@@ -270,6 +272,7 @@ fn page_on_a_terminal_has_no_messages_in_it() {
 }
 
 #[test]
+#[cfg(unix)]
 #[ignore = "needs python3"]
 fn progress_is_shown_if_only_standard_error_is_a_terminal() {
     let dir = with_runs(&[BY_HAND]);
