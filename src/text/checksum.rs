@@ -10,77 +10,89 @@
 //!
 //! - A *block* of eight bytes is processed per step, using eight tables ("slicing-by-8": M. Kounavis and F. Berry, "A
 //!   Systematic Approach to Building High Performance Software-based CRC Generators", ISCC 2005).
-//! - Each step depends on the previous one. Long inputs are therefore split into *groups* of four consecutive *lanes*,
-//!   which the CPU can process in parallel ("interleaving": M. Adler in crc32c.c, 2013, and M. Kadatch and B. Jenkins,
-//!   "Everything we know about CRC but afraid to forget", 2010).
-//!
-//! Measured on 64 KiB: 2.5 GB/s with one lane, 8 GB/s with four.
+//! - A long input is first *folded* into its last 1,200 bytes, in a way that keeps the CRC. That takes only XORs, which
+//!   the CPU does for many bytes at once (S. Russell, "Chorba: A novel CRC32 implementation", 2024).
 
 /// The divisor, 0x04C11DB7, with its bits reversed.
 const POLYNOMIAL: u32 = 0xedb8_8320;
 
 const BYTES_PER_BLOCK: usize = 8;
-const BLOCKS_PER_LANE: usize = 32;
-const LANES_PER_GROUP: usize = 4;
+const BYTES_PER_WORD: usize = 4;
+
+/// The number of words that remain after folding.
+const TAIL_WORDS: usize = 300;
+/// The number of words that are folded before the window moves on.
+const STRIP_WORDS: usize = 1024;
+/// A shorter input is faster without folding.
+const MIN_FOLDED_BYTES: usize = 2048;
 
 type Block = [u8; BYTES_PER_BLOCK];
-type Lane = [Block; BLOCKS_PER_LANE];
+type Word = [u8; BYTES_PER_WORD];
 /// One entry for each value of a byte.
 type Table = [u32; 256];
+/// The last [`TAIL_WORDS`] words that were folded, followed by room for a strip.
+type Window = [u32; TAIL_WORDS + STRIP_WORDS];
 
 /// `TABLES[k][b]` is the contribution to the state of byte `b` followed by `k` zero bytes.
 static TABLES: [Table; BYTES_PER_BLOCK] = build_tables();
-/// `SHIFT[k][b]` is the result of advancing a state over one lane of zero bytes, if byte `k` of that state is `b` and
-/// its other bytes are zero.
-static SHIFT: [Table; 4] = build_shift_tables();
 
 /// Returns the CRC-32 of `bytes`, continuing from the checksum of the preceding bytes (initially 0).
 /// `crc32(crc32(0, a), b)` is the checksum of `a` followed by `b`.
 pub fn crc32(initial: u32, bytes: &[u8]) -> u32 {
-    // Split the input into whole groups, then the blocks that fill no group, then the bytes that fill no block.
-    // `as_chunks::<N>` views a slice as arrays of `N` items, and also returns the items that are left over.
-    let (blocks, last_bytes) = bytes.as_chunks::<BYTES_PER_BLOCK>();
-    let (lanes, _) = blocks.as_chunks::<BLOCKS_PER_LANE>();
-    let (groups, _) = lanes.as_chunks::<LANES_PER_GROUP>();
-    let blocks_in_groups = groups.len() * LANES_PER_GROUP * BLOCKS_PER_LANE;
-    let last_blocks = &blocks[blocks_in_groups..];
-
-    let mut state = !initial;
-    for group in groups {
-        state = update_group(state, group);
+    let state = !initial;
+    if bytes.len() < MIN_FOLDED_BYTES {
+        return !update(state, bytes);
     }
-    for block in last_blocks {
+
+    // `as_chunks::<N>` views a slice as arrays of `N` items, and also returns the items that are left over.
+    let (words, last_bytes) = bytes.as_chunks::<BYTES_PER_WORD>();
+    let tail = fold(state, words);
+
+    let state = update(0, tail.as_flattened());
+    !update(state, last_bytes)
+}
+
+/// Returns words that lead from state 0 to the same state as `words` do from `state`.
+///
+/// x^300 + x^155 + x^117 + x^89 + 1 is a multiple of the divisor. So is its 32nd power, which has the same exponents,
+/// but counted in words. Adding a multiple does not change the remainder. A word can therefore be replaced by zero, if
+/// it is XORed into the words that come 300 − 155, 300 − 117, 300 − 89 and 300 places later. That is done to all words
+/// but the last 300. The zeros can then be left out, because they do not change state 0.
+fn fold(state: u32, words: &[Word]) -> [Word; TAIL_WORDS] {
+    let (head, tail) = words.split_at(words.len() - TAIL_WORDS);
+
+    // As in `update_block`, the state is XORed into the first word.
+    let mut window: Window = [0; _];
+    window[0] = state;
+
+    for strip in head.chunks(STRIP_WORDS) {
+        for at in 0..strip.len() {
+            window[TAIL_WORDS + at] = add_earlier_words(strip[at], &window, at);
+        }
+        window.copy_within(strip.len()..strip.len() + TAIL_WORDS, 0);
+    }
+
+    // The words of the tail stay, so they are not XORed into later ones.
+    window[TAIL_WORDS..].fill(0);
+    std::array::from_fn(|at| add_earlier_words(tail[at], &window, at).to_le_bytes())
+}
+
+/// XORs the four earlier words into `word`, which is number `at` of the current strip.
+#[inline(always)]
+fn add_earlier_words(word: Word, window: &Window, at: usize) -> u32 {
+    u32::from_le_bytes(word) ^ window[at + 155] ^ window[at + 117] ^ window[at + 89] ^ window[at]
+}
+
+/// Advances the state over `bytes`.
+fn update(mut state: u32, bytes: &[u8]) -> u32 {
+    let (blocks, last_bytes) = bytes.as_chunks::<BYTES_PER_BLOCK>();
+    for block in blocks {
         state = update_block(state, *block);
     }
     for byte in last_bytes {
         state = update_byte(state, *byte, &TABLES[0]);
     }
-    !state
-}
-
-/// Advances the state over four lanes.
-#[inline(always)]
-fn update_group(state: u32, lanes: &[Lane; LANES_PER_GROUP]) -> u32 {
-    // Each lane has its own state. Only the first lane continues from the preceding input.
-    let mut first = state;
-    let mut second = 0;
-    let mut third = 0;
-    let mut fourth = 0;
-
-    // The lanes are unrolled by hand. In a build with several codegen units, an iterator over them is not inlined, and
-    // costs one call per block.
-    let [first_lane, second_lane, third_lane, fourth_lane] = lanes;
-    for at in 0..BLOCKS_PER_LANE {
-        first = update_block(first, first_lane[at]);
-        second = update_block(second, second_lane[at]);
-        third = update_block(third, third_lane[at]);
-        fourth = update_block(fourth, fourth_lane[at]);
-    }
-
-    // To append a lane, advance over as many zero bytes, and then add the lane's own contribution.
-    let after_second = shift_lane(first) ^ second;
-    let after_third = shift_lane(after_second) ^ third;
-    shift_lane(after_third) ^ fourth
+    state
 }
 
 /// Advances the state over eight bytes.
@@ -109,13 +121,6 @@ fn update_block(state: u32, block: Block) -> u32 {
 const fn update_byte(state: u32, byte: u8, byte_table: &Table) -> u32 {
     let low_byte = state as u8;
     (state >> 8) ^ byte_table[(low_byte ^ byte) as usize]
-}
-
-/// Advances the state over one lane of zero bytes.
-#[inline]
-fn shift_lane(state: u32) -> u32 {
-    let [a, b, c, d] = state.to_le_bytes();
-    SHIFT[0][a as usize] ^ SHIFT[1][b as usize] ^ SHIFT[2][c as usize] ^ SHIFT[3][d as usize]
 }
 
 // The functions below run at compile time. They use `while`, because a `const fn` cannot use `for`.
@@ -160,45 +165,14 @@ const fn build_tables() -> [Table; BYTES_PER_BLOCK] {
     tables
 }
 
-/// Builds [`SHIFT`]. Only the 32 states with a single set bit are advanced over the zero bytes. Because the CRC is
-/// linear, the entry for any other byte is the XOR of the entries for its set bits.
-const fn build_shift_tables() -> [Table; 4] {
-    let byte_table = build_byte_table();
-    let mut tables = [[0; 256]; 4];
-
-    let mut bit = 0;
-    while bit < 32 {
-        // Advance the state in which only this bit is set.
-        let mut state = 1 << bit;
-        let mut zero_bytes = 0;
-        while zero_bytes < BYTES_PER_BLOCK * BLOCKS_PER_LANE {
-            state = update_byte(state, 0, &byte_table);
-            zero_bytes += 1;
-        }
-
-        // Fill in the bytes whose highest set bit is this one. The entries for all smaller bytes are already known.
-        // For example, the entry for 0b101 is `state` (the entry for 0b100) XOR the entry for 0b001.
-        let table = &mut tables[bit / 8];
-        let high_bit = 1 << (bit % 8);
-        let mut low_bits = 0;
-        while low_bits < high_bit {
-            table[high_bit + low_bits] = state ^ table[low_bits];
-            low_bits += 1;
-        }
-
-        bit += 1;
-    }
-    tables
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::random::Random;
     use super::*;
 
     /// A bit-by-bit reference implementation.
-    fn reference_crc32(bytes: &[u8]) -> u32 {
-        let mut crc = u32::MAX;
+    fn reference_crc32(initial: u32, bytes: &[u8]) -> u32 {
+        let mut crc = !initial;
         for byte in bytes {
             crc ^= u32::from(*byte);
             for _ in 0..8 {
@@ -208,20 +182,41 @@ mod tests {
         !crc
     }
 
+    fn random_bytes(random: &mut Random, len: usize) -> Vec<u8> {
+        (0..len).map(|_| random.next_u64() as u8).collect()
+    }
+
     /// The standard check value of CRC-32, as listed in CRC catalogues.
     #[test]
     fn matches_the_standard_check_value() {
         assert_eq!(crc32(0, b"123456789"), 0xcbf4_3926);
     }
 
+    /// 10,000 bytes are more than two strips and the tail.
     #[test]
-    fn matches_the_reference_for_any_length_and_split() {
+    fn matches_the_reference_for_every_length() {
         let mut random = Random::from_seed(1);
-        for len in (0..200).chain(1000..1060).chain(3050..3100) {
-            let bytes: Vec<u8> = (0..len).map(|_| random.next_u64() as u8).collect();
-            let (a, b) = bytes.split_at(random.below(len + 1) as usize);
-            assert_eq!(crc32(0, &bytes), reference_crc32(&bytes));
-            assert_eq!(crc32(crc32(0, a), b), reference_crc32(&bytes));
+        let bytes = random_bytes(&mut random, 10_000);
+        let initial = random.next_u64() as u32;
+
+        let mut expected = initial;
+        assert_eq!(crc32(initial, &[]), expected);
+        for len in 1..=bytes.len() {
+            expected = reference_crc32(expected, &bytes[len - 1..len]);
+            assert_eq!(crc32(initial, &bytes[..len]), expected, "{len} bytes");
+        }
+    }
+
+    #[test]
+    fn matches_the_reference_for_any_split() {
+        let mut random = Random::from_seed(1);
+        for len in (0..200).chain(1000..1060).chain(3050..3100).chain([65_536, 300_001]) {
+            let bytes = random_bytes(&mut random, len);
+            let (a, b) = bytes.split_at(random.below(len as u64 + 1) as usize);
+
+            let expected = reference_crc32(0, &bytes);
+            assert_eq!(crc32(0, &bytes), expected, "{len} bytes");
+            assert_eq!(crc32(crc32(0, a), b), expected, "{len} bytes, split at {}", a.len());
         }
     }
 }
