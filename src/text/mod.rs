@@ -20,6 +20,7 @@ pub mod random;
 #[cfg(test)]
 pub mod round_trip_tests;
 mod search;
+mod specials;
 mod str_enum;
 mod time;
 mod token;

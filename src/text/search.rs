@@ -1,36 +1,63 @@
-//! Fast byte search, for the parsers. Scans 32 bytes at a time, in a loop that the compiler *vectorizes*: it tests many
-//! bytes with one instruction.
+//! Fast byte search, for the parsers. Scans a *chunk* of bytes at a time, in a loop that the compiler *vectorizes*: it
+//! tests many bytes with one instruction.
 //!
-//! Measured on 64 KiB: 6.6 GB/s. A byte-by-byte search reaches 1.3 GB/s. A predicate that uses `matches!` and returns
-//! `bool` reaches only 0.6 GB/s, because it compiles to branches.
+//! That works only if the loop has no branch. A predicate must therefore use `|` in place of `||` and `matches!`.
 
-const SCAN_WIDTH: usize = 32;
+/// The chunk size of [`match_bits`], whose result has one bit for each byte.
+pub(super) const CHUNK_BYTES: usize = u64::BITS as usize;
+/// The chunk size of [`find_byte`]. It is smaller, because the match is often near, such as the space after a word.
+const SHORT_CHUNK_BYTES: usize = 32;
 
 /// Returns the index of the first occurrence of `needle`.
 pub fn find_byte(bytes: &[u8], needle: u8) -> Option<usize> {
-    first_match(bytes, |byte| u8::from(byte == needle))
+    let skipped_len = skip_chunks::<SHORT_CHUNK_BYTES>(bytes, |byte| byte == needle);
+
+    // Continue byte by byte, either in the chunk with the match or in the bytes after the last whole chunk.
+    let index_in_rest = bytes[skipped_len..].iter().position(|byte| *byte == needle)?;
+    Some(skipped_len + index_in_rest)
 }
 
-/// Returns the index of the first byte for which `predicate` is nonzero. The predicate returns a number to avoid
-/// branches.
-pub(super) fn first_match(bytes: &[u8], predicate: impl Fn(u8) -> u8) -> Option<usize> {
-    // This loop tests every byte of the chunk, even after a match. Without an early exit it has no branch, so the
-    // compiler can vectorize it. `chunk` is a double reference, because `take_while` passes a reference to each item.
-    let has_no_match = |chunk: &&[u8; SCAN_WIDTH]| {
-        let mut any_match = 0;
-        for byte in *chunk {
-            any_match |= predicate(*byte);
+/// Returns the total length of the whole chunks at the start of `bytes` in which no byte matches. A chunk has `N` bytes.
+pub(super) fn skip_chunks<const N: usize>(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> usize {
+    // `as_chunks` views the bytes as arrays of a fixed length.
+    let (chunks, _) = bytes.as_chunks::<N>();
+
+    let mut skipped_len = 0;
+    for chunk in chunks {
+        // Test every byte, even after a match. An early exit would be a branch.
+        let mut has_match = 0;
+        for byte in chunk {
+            has_match |= is_match(*byte) as u8;
         }
-        any_match == 0
-    };
 
-    // Skip whole chunks up to the first one with a match. `as_chunks` views the bytes as arrays of a fixed length.
-    let (chunks, _) = bytes.as_chunks::<SCAN_WIDTH>();
-    let skipped_chunks = chunks.iter().take_while(has_no_match).count();
-    let skipped_len = skipped_chunks * SCAN_WIDTH;
+        if has_match != 0 {
+            break;
+        }
+        skipped_len += N;
+    }
+    skipped_len
+}
 
-    // Continue byte by byte, either in that chunk or in the bytes after the last whole chunk.
-    let rest = &bytes[skipped_len..];
-    let index_in_rest = rest.iter().position(|byte| predicate(*byte) != 0)?;
-    Some(skipped_len + index_in_rest)
+/// Tests the first chunk of `bytes`, which may be incomplete. Bit `i` of the result is set if `bytes[i]` matches.
+pub(super) fn match_bits(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> u64 {
+    let mut flags = [0; CHUNK_BYTES];
+    for (flag, byte) in flags.iter_mut().zip(bytes) {
+        *flag = is_match(*byte) as u8;
+    }
+    if flags == [0; CHUNK_BYTES] {
+        return 0;
+    }
+
+    let (groups, _) = flags.as_chunks::<8>();
+    let packed_groups = std::array::from_fn(|number| pack_flags(groups[number]));
+    u64::from_le_bytes(packed_groups)
+}
+
+/// Turns eight flags, each 0 or 1, into the bits of one byte.
+///
+/// Flag `i` is bit `8 * i` of the number. The multiplication adds eight shifted copies of the number, and one of them
+/// has that flag at bit `56 + i`. No two flags land on the same bit, so there is no carry.
+fn pack_flags(flags: [u8; 8]) -> u8 {
+    let product = u64::from_le_bytes(flags).wrapping_mul(0x0102_0408_1020_4080);
+    (product >> 56) as u8
 }
