@@ -9,6 +9,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use crate::node::limits::{HELLO_TIMEOUT, LINE_TIMEOUT, MESSAGE_TIMEOUT};
+use crate::text::find_byte;
 use crate::wire::slots::Slot;
 use crate::wire::socket;
 use crate::wire::wait_limit::WaitLimit;
@@ -80,7 +81,7 @@ impl<'a> DeadlineReader<'a> {
             return;
         }
 
-        let has_new_line_started = self.limit.is_none() || received.contains(&b'\n');
+        let has_new_line_started = self.limit.is_none() || find_byte(received, b'\n').is_some();
         if has_new_line_started {
             self.limit = Some(WaitLimit::new(self.line_timeout));
         }
