@@ -56,7 +56,11 @@ impl Specials<'_> {
 }
 
 fn is_special_or_not_ascii(byte: u8) -> bool {
-    (byte == b'"') | (byte == b'\\') | (byte < 0x20) | (byte >= 0x7f)
+    let is_syntax = (byte == b'"') | (byte == b'\\');
+    let is_before_printable = byte < b' ';
+    let is_after_printable = byte > b'~';
+
+    is_syntax | is_before_printable | is_after_printable
 }
 
 fn starts_special(byte: u8) -> bool {
