@@ -11,11 +11,12 @@
 use std::fmt::{self, Write};
 use std::str::FromStr;
 
-use super::quotes;
+use super::quotes::{self, Section};
 use super::start::{parse_start, write_start};
 use super::template::{
     TemplateField, consume_literal, consume_one_of, consume_value, parse_element, template_fields, write_element,
 };
+use super::whitespace::push_collapsed;
 use crate::event::{Event, EventKind, PeerState, Reason, Source};
 use crate::text::{TextError, TimeOfDay, hex, quote_excerpt};
 use crate::types::{DiskId, EntryId, NodeId, Role, Term};
@@ -338,22 +339,12 @@ impl Event {
 /// Collapses each run of whitespace to one space, except in quoted strings. Drops whitespace at the end.
 fn collapse_whitespace(line: &str) -> String {
     let mut collapsed = String::with_capacity(line.len());
-    let mut quote_scanner = quotes::scanner_for(line);
-    let mut in_string = false;
-    let mut is_space_pending = false;
+    for Section { unquoted, string } in quotes::sections(line) {
+        let ends_line = string.is_empty();
+        let unquoted = if ends_line { unquoted.trim_end() } else { unquoted };
 
-    for c in line.chars() {
-        if c.is_whitespace() && !in_string {
-            is_space_pending = true;
-            continue;
-        }
-
-        if is_space_pending {
-            collapsed.push(' ');
-            is_space_pending = false;
-        }
-        collapsed.push(c);
-        in_string = quote_scanner.step(c);
+        push_collapsed(&mut collapsed, unquoted);
+        collapsed.push_str(string);
     }
     collapsed
 }

@@ -18,8 +18,9 @@ use std::fmt;
 use std::ops::Range;
 
 use super::quotes;
+use super::whitespace::push_collapsed;
 use crate::text::checksum::crc32;
-use crate::text::{QuoteScanner, number, push_number};
+use crate::text::{QuoteScanner, first_match, number, push_number};
 
 /// The letters of a mark. Digits are excluded, because `#142abc` could then be line 14 or line 142. `l` and `o` are
 /// excluded, because they look like 1 and 0.
@@ -85,17 +86,19 @@ impl Mark {
     /// Returns the offset just after the first mark in `text`, ignoring `#` in quoted strings. Used to split lines that
     /// have lost the newlines between them.
     pub fn end(text: &[u8]) -> Option<usize> {
-        let mut quote_scanner = quotes::scanner_for(text);
-        for (at, &byte) in text.iter().enumerate() {
-            let in_string = quote_scanner.step(byte);
-            if in_string || byte != b'#' {
-                continue;
-            }
-            if let Some(len) = leading_mark_len(&text[at..]) {
+        let quote_scanner = quotes::scanner_for(text);
+        let mut at = 0;
+        loop {
+            at += first_match(&text[at..], |byte| (byte == b'"') | (byte == b'#'))?;
+
+            if text[at] == b'"' {
+                at += quote_scanner.string_len(&text[at..])?;
+            } else if let Some(len) = leading_mark_len(&text[at..]) {
                 return Some(at + len);
+            } else {
+                at += 1;
             }
         }
-        None
     }
 
     /// Returns the line without its mark.
@@ -165,21 +168,20 @@ fn leading_mark_len(text: &[u8]) -> Option<usize> {
 fn checksum(number: u64, line: &str) -> u32 {
     // Build the normalized text in one buffer, which is faster than checksumming each word. The text starts with the
     // number and a space, which take at most 21 bytes.
-    let mut buffer = String::with_capacity(21 + line.len());
-    push_number(&mut buffer, number);
-    buffer.push(' ');
+    let mut normalized = String::with_capacity(21 + line.len());
+    push_number(&mut normalized, number);
+    normalized.push(' ');
 
     // Copy quoted strings unchanged, and collapse the whitespace in the text around them.
-    let mut normalized = buffer.into_bytes();
     let mut rest = line;
     while let Some(Range { start, end }) = find_quoted_string(rest) {
         push_collapsed(&mut normalized, rest[..start].trim());
-        normalized.extend(&rest.as_bytes()[start..end]);
+        normalized.push_str(&rest[start..end]);
         rest = &rest[end..];
     }
     push_collapsed(&mut normalized, rest.trim());
 
-    crc32(0, &normalized) % MODULUS
+    crc32(0, normalized.as_bytes()) % MODULUS
 }
 
 /// Returns the position of the first quoted string, including its quotes. Returns `None` if there is no string, or if
@@ -188,47 +190,8 @@ fn find_quoted_string(text: &str) -> Option<Range<usize>> {
     let start = text.find('"')?;
 
     // The marks in saved output were computed with this scanner, also for free text.
-    let mut quote_scanner = QuoteScanner::default();
-    for (offset, byte) in text[start..].bytes().enumerate() {
-        let in_string = quote_scanner.step(byte);
-        if !in_string {
-            let closing_quote = start + offset;
-            return Some(start..closing_quote + 1);
-        }
-    }
-    None
-}
-
-/// Appends `text`, collapsing consecutive whitespace to one space.
-///
-/// This runs for every line, so its loops are branchless: they use `&` and arithmetic in place of `&&` and `if`.
-fn push_collapsed(out: &mut Vec<u8>, text: &str) {
-    let mut is_printable_ascii = true;
-    for byte in text.bytes() {
-        is_printable_ascii &= (b' '..=b'~').contains(&byte);
-    }
-
-    // Append the text with a space for each whitespace character. Printable ASCII has no whitespace other than spaces.
-    let start = out.len();
-    if is_printable_ascii {
-        out.extend(text.as_bytes());
-    } else {
-        let with_spaces = text.replace(char::is_whitespace, " ");
-        out.extend(with_spaces.as_bytes());
-    }
-
-    // Remove repeated spaces in place. Each byte is copied to `write_at`, which advances only if the byte is kept.
-    let bytes = out.as_mut_slice();
-    let mut write_at = start;
-    let mut previous = 0;
-    for read_at in start..bytes.len() {
-        let byte = bytes[read_at];
-        let is_repeated_space = (byte == b' ') & (previous == b' ');
-        bytes[write_at] = byte;
-        write_at += usize::from(!is_repeated_space);
-        previous = byte;
-    }
-    out.truncate(write_at);
+    let len = QuoteScanner::default().string_len(&text.as_bytes()[start..])?;
+    Some(start..start + len)
 }
 
 #[cfg(test)]

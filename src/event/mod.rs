@@ -38,6 +38,7 @@ mod settings;
 mod span;
 mod start;
 mod template;
+mod whitespace;
 pub(crate) mod writer;
 
 use std::time::Duration;

@@ -7,7 +7,7 @@
 //!
 //! The second line has free text, which is escaped once more as a whole.
 
-use crate::text::QuoteScanner;
+use crate::text::{QuoteScanner, find_byte};
 use crate::types::Role;
 
 /// The topics whose free text can quote a string of a client or a peer.
@@ -31,4 +31,31 @@ pub fn scanner_for(text: impl AsRef<[u8]>) -> QuoteScanner {
 
     let has_free_text = FREE_TEXT_TOPICS.iter().any(|topic| head.contains(topic));
     if has_free_text { QuoteScanner::in_free_text() } else { QuoteScanner::default() }
+}
+
+/// A part of a line: a quoted string, and the text before it.
+pub(crate) struct Section<'a> {
+    pub unquoted: &'a str,
+    /// The string with its quotes. In the last section, it is empty or lacks its closing quote.
+    pub string: &'a str,
+}
+
+/// Splits a log line after each of its quoted strings.
+pub(crate) fn sections(line: &str) -> impl Iterator<Item = Section<'_>> {
+    let scanner = scanner_for(line);
+    let mut rest = line;
+
+    std::iter::from_fn(move || {
+        if rest.is_empty() {
+            return None;
+        }
+
+        let quote_at = find_byte(rest.as_bytes(), b'"').unwrap_or(rest.len());
+        let (unquoted, from_quote) = rest.split_at(quote_at);
+
+        let string_len = scanner.string_len(from_quote.as_bytes()).unwrap_or(from_quote.len());
+        let (string, after_string) = from_quote.split_at(string_len);
+        rest = after_string;
+        Some(Section { unquoted, string })
+    })
 }

@@ -18,7 +18,7 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-use crate::text::{Tokens, escape_free_text, hex, is_hidden, number, unescape_free_text};
+use crate::text::{Tokens, escape_free_text, has_hidden, hex, number, unescape_free_text};
 use crate::types::field::{parse_checksum, parse_entry_id, parse_node_id};
 use crate::types::{DiskId, EntryId, MAX_CLUSTER_SIZE, NodeId, Role};
 
@@ -211,7 +211,7 @@ pub(super) fn consume_string<'a>(text: &mut &'a str) -> Option<Cow<'a, str>> {
     *text = rest;
 
     // `Tokens` has already rejected the control characters of ASCII, so only other text needs this check.
-    let has_hidden_char = !quoted.is_ascii() && quoted.contains(is_hidden);
+    let has_hidden_char = !quoted.is_ascii() && has_hidden(quoted);
     if has_hidden_char { None } else { Some(string) }
 }
 

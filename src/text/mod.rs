@@ -45,8 +45,8 @@ pub use quote::{
     QuoteScanner, escape_controls, escape_free_text, is_hidden, push_free_text, quote, quote_excerpt, truncate_chars,
     unquote,
 };
-pub(crate) use quote::{is_legacy_quoted, push_legacy_quoted, push_quoted, quoted_len, unescape_free_text};
-pub(crate) use search::find_byte;
+pub(crate) use quote::{has_hidden, is_legacy_quoted, push_legacy_quoted, push_quoted, quoted_len, unescape_free_text};
+pub(crate) use search::{find_byte, first_match};
 pub(crate) use str_enum::str_enum;
 pub use time::{TimeOfDay, format_duration};
 pub use token::Tokens;

@@ -5,15 +5,20 @@
 
 /// The chunk size of [`match_bits`], whose result has one bit for each byte.
 pub(super) const CHUNK_BYTES: usize = u64::BITS as usize;
-/// The chunk size of [`find_byte`]. It is smaller, because the match is often near, such as the space after a word.
+/// The chunk size of [`first_match`]. It is smaller, because the match is often near, such as the space after a word.
 const SHORT_CHUNK_BYTES: usize = 32;
 
 /// Returns the index of the first occurrence of `needle`.
 pub fn find_byte(bytes: &[u8], needle: u8) -> Option<usize> {
-    let skipped_len = skip_chunks::<SHORT_CHUNK_BYTES>(bytes, |byte| byte == needle);
+    first_match(bytes, |byte| byte == needle)
+}
+
+/// Returns the index of the first byte that matches.
+pub fn first_match(bytes: &[u8], is_match: impl Fn(u8) -> bool + Copy) -> Option<usize> {
+    let skipped_len = skip_chunks::<SHORT_CHUNK_BYTES>(bytes, is_match);
 
     // Continue byte by byte, either in the chunk with the match or in the bytes after the last whole chunk.
-    let index_in_rest = bytes[skipped_len..].iter().position(|byte| *byte == needle)?;
+    let index_in_rest = bytes[skipped_len..].iter().position(|byte| is_match(*byte))?;
     Some(skipped_len + index_in_rest)
 }
 

@@ -4,6 +4,7 @@ mod cases;
 #[cfg(feature = "client")] // most of the manual is in client/docs
 pub mod manual;
 mod temp_dir;
+mod time_ratio;
 mod timing;
 
 use std::path::Path;
@@ -11,6 +12,7 @@ use std::{env, fs};
 
 pub use cases::quick_or_long;
 pub use temp_dir::TempDir;
+pub use time_ratio::assert_time_ratio;
 pub use timing::{assert_linear_time, cpu_time};
 
 /// Lists a directory without its hidden files, which other programs add: macOS writes `.DS_Store` and `._NAME`.

@@ -36,7 +36,7 @@ pub fn assert_linear_time(measure: impl Fn(usize) -> Duration) {
 
 /// Repeats a measurement until the times add up to 20 ms, and returns their mean. The clock may advance only every few
 /// milliseconds, so a single short measurement can be zero.
-fn mean_time(measure: impl Fn() -> Duration) -> Duration {
+pub fn mean_time(measure: impl Fn() -> Duration) -> Duration {
     let mut total = Duration::ZERO;
     let mut count = 0;
     while total < Duration::from_millis(20) && count < 100 {

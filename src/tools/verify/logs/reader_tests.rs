@@ -1,6 +1,7 @@
-//! Tests the limits on the input. Each test begins with a reader that is close to a limit.
+//! Tests the limits on the input. Most tests begin with a reader that is close to a limit.
 
 use super::*;
+use crate::test_util::assert_time_ratio;
 
 const LOG_LINE: &str = "12:00:09.000 node_1 t1  FOLLOWER  HEARTBEAT  received from leader node_2 #6cygh\n";
 
@@ -29,4 +30,16 @@ fn size_of_input_is_limited() {
     let near_limit = || LogReader { byte_count: 4 * 1024 * 1024 * 1024 - 2, ..LogReader::new() };
     assert_eq!(error_after(near_limit(), "ü"), "");
     assert!(error_after(near_limit(), "ü\n").contains("the limit is 4 GiB"));
+}
+
+/// Otherwise an endless input of long lines would take minutes to reach a limit.
+#[test]
+#[ignore = "long"]
+fn long_lines_cost_less_per_byte_than_short_ones() {
+    let long_line = format!("12:00:09.000 node_1 t1  FOLLOWER  COMMIT     2@1 \"{}\" #6cygh\n", "x".repeat(60_000));
+    let long_lines = long_line.repeat(4);
+    let short_lines = LOG_LINE.repeat(long_lines.len() / LOG_LINE.len());
+
+    let read = |input: &str| assert_eq!(error_after(LogReader::new(), input), "");
+    assert_time_ratio(0.33, || read(&long_lines), || read(&short_lines));
 }

@@ -2,13 +2,15 @@
 //!
 //! A repair is a guess. The line counts as intact only if the checksum at its end then matches.
 
-use crate::event::quotes;
+use crate::event::quotes::{self, Section};
+use crate::text::find_byte;
 
 const NON_BREAKING_SPACE: char = '\u{a0}';
 
 /// Reverts an editor's typographic quotes and non-breaking spaces to ASCII. Returns `None` if there are none.
 pub fn normalize_punctuation(text: &str) -> Option<String> {
-    if text.chars().all(|c| to_ascii_punctuation(c) == c) {
+    // `is_ascii` is only a shortcut.
+    if text.is_ascii() || text.chars().all(|c| to_ascii_punctuation(c) == c) {
         return None;
     }
     Some(text.chars().map(to_ascii_punctuation).collect())
@@ -29,33 +31,40 @@ fn to_ascii_punctuation(c: char) -> char {
 /// Windows PowerShell 5 decodes a program's output with the console's code page, so `…` becomes `ΓÇª`, for example. In
 /// a pipe to another program, it then replaces each non-ASCII character with `?`.
 pub fn restore_ellipses(text: &str) -> Option<String> {
-    if !text.contains(may_be_garbled) {
+    // Most lines have no character for which `may_be_garbled` holds, and these two searches are much faster.
+    if text.is_ascii() && find_byte(text.as_bytes(), b'?').is_none() {
         return None;
     }
 
     let mut restored = String::with_capacity(text.len());
-    let mut quote_scanner = quotes::scanner_for(text);
-    let mut chars = text.chars().peekable();
-    while let Some(c) = chars.next() {
-        let is_quoted = quote_scanner.step(c);
-        // In a log line, `…` always follows a space or a quoted string.
-        let begins_ellipsis = !is_quoted && may_be_garbled(c) && restored.ends_with([' ', '"']);
-        if !begins_ellipsis {
-            restored.push(c);
-            continue;
+    for Section { unquoted, string } in quotes::sections(text) {
+        let mut rest = unquoted;
+        while let Some(start) = rest.find(may_be_garbled) {
+            let (intact, from_sequence) = rest.split_at(start);
+            let sequence_len = from_sequence.find(|c| !may_be_garbled(c)).unwrap_or(from_sequence.len());
+            let (sequence, after_sequence) = from_sequence.split_at(sequence_len);
+            restored.push_str(intact);
+            rest = after_sequence;
+
+            // In a log line, `…` always follows a space or a quoted string.
+            if !restored.ends_with([' ', '"']) {
+                restored.push_str(sequence);
+                continue;
+            }
+
+            // Replace the whole sequence of garbled characters with one `…`.
+            restored.push('…');
+
+            // A double-byte code page may consume the following space as part of a character.
+            let precedes_string = rest.is_empty() && !string.is_empty();
+            let has_lost_space = precedes_string || rest.starts_with(|next: char| next.is_ascii_alphanumeric());
+            if has_lost_space {
+                restored.push(' ');
+            }
         }
 
-        // Replace the whole sequence of garbled characters with one `…`.
-        while chars.peek().is_some_and(|next| may_be_garbled(*next)) {
-            chars.next();
-        }
-        restored.push('…');
-
-        // A double-byte code page may consume the following space as part of a character.
-        let has_lost_space = chars.peek().is_some_and(|next| next.is_ascii_alphanumeric() || *next == '"');
-        if has_lost_space {
-            restored.push(' ');
-        }
+        restored.push_str(rest);
+        restored.push_str(string);
     }
 
     if restored == text { None } else { Some(restored) }
@@ -80,8 +89,8 @@ pub fn looks_garbled(text: &str) -> bool {
         return false;
     }
 
-    let mut adjacent_pairs = text.chars().zip(text.chars().skip(1));
-    adjacent_pairs.any(|(first, second)| is_misread_lead_byte(first) && !second.is_ascii())
+    let mut lead_bytes = text.match_indices(is_misread_lead_byte);
+    lead_bytes.any(|(at, lead_byte)| text[at + lead_byte.len()..].starts_with(|next: char| !next.is_ascii()))
 }
 
 /// Returns whether `c` is what the first byte of a UTF-8 character typically becomes in another encoding: a box-drawing

@@ -12,12 +12,14 @@ use std::borrow::Cow;
 use crate::event::mark::Mark;
 use crate::event::paint::without_colors;
 use crate::event::{Event, EventKind};
-use crate::text::QuoteScanner;
+use crate::text::{QuoteScanner, first_match};
 use crate::types::NodeId;
 use crate::types::field::parse_node_id;
 
 /// The shape of the time at the beginning of a line. Each `0` stands for any digit.
 const TIME_PATTERN: &str = "00:00:00.000";
+/// The number of digits before its first colon.
+const HOUR_DIGITS: usize = 2;
 /// The character that begins a colour code.
 const ESCAPE: char = '\x1b';
 /// The character that may precede the first line of a file.
@@ -47,13 +49,22 @@ pub fn strip(line: &str) -> Cow<'_, str> {
 /// 2. at the first time and node, if the line is truncated or damaged;
 /// 3. at offset 0.
 fn prefix_len(line: &str) -> usize {
+    let bytes = line.as_bytes();
     let mut first_without_term = None;
-    // `step` takes the next byte, and returns whether a quoted string is open after it.
-    let mut quote_scanner = QuoteScanner::default();
-    let mut is_quoted = false;
 
-    for (offset, byte) in line.bytes().enumerate() {
-        if !is_quoted && has_time_and_node_at(line, offset) {
+    // Skip quoted strings, and stop at each other colon, which may follow the hour of a time.
+    let mut at = 0;
+    while let Some(distance) = first_match(&bytes[at..], |byte| (byte == b'"') | (byte == b':')) {
+        at += distance;
+        if bytes[at] == b'"' {
+            let Some(string_len) = QuoteScanner::default().string_len(&bytes[at..]) else { break };
+            at += string_len;
+            continue;
+        }
+
+        if let Some(offset) = at.checked_sub(HOUR_DIGITS)
+            && has_time_and_node_at(line, offset)
+        {
             if is_third_word_a_term(&line[offset..]) {
                 return offset;
             }
@@ -61,21 +72,15 @@ fn prefix_len(line: &str) -> usize {
                 first_without_term = Some(offset);
             }
         }
-        is_quoted = quote_scanner.step(byte);
+        at += 1;
     }
     first_without_term.unwrap_or(0)
 }
 
 fn has_time_and_node_at(line: &str, offset: usize) -> bool {
-    // This runs for each byte of a prefix, so rule out most offsets cheaply: a time begins like `12:`.
     let bytes = line.as_bytes();
-    let may_be_time = bytes.get(offset + 2) == Some(&b':') && bytes[offset].is_ascii_digit();
-    if !may_be_time {
-        return false;
-    }
-
     let is_inside_number = offset > 0 && bytes[offset - 1].is_ascii_digit();
-    !is_inside_number && parse_line_head(&line[offset..]).is_some()
+    bytes[offset].is_ascii_digit() && !is_inside_number && parse_line_head(&line[offset..]).is_some()
 }
 
 /// A term looks like `t12`.
