@@ -63,7 +63,8 @@ fn is_special_or_not_ascii(byte: u8) -> bool {
     is_syntax | is_before_printable | is_after_printable
 }
 
-fn starts_special(byte: u8) -> bool {
+/// Returns whether `byte` is the first byte of a special character.
+pub(super) fn starts_special(byte: u8) -> bool {
     let is_syntax = (byte == b'"') | (byte == b'\\');
     let is_ascii_control = (byte < 0x20) | (byte == 0x7f);
     // The first UTF-8 bytes of U+0080…U+00BF, U+0600…U+063F, U+1000…U+2FFF and U+F000…U+FFFF. These ranges contain all
