@@ -36,7 +36,7 @@ pub fn scanner_for(text: impl AsRef<[u8]>) -> QuoteScanner {
 /// A part of a line: a quoted string, and the text before it.
 pub(crate) struct Section<'a> {
     pub unquoted: &'a str,
-    /// The string with its quotes. In the last section, it is empty or lacks its closing quote.
+    /// The string with its quotes. Only in the last section can it be empty, or lack its closing quote.
     pub string: &'a str,
 }
 

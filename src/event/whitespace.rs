@@ -5,7 +5,7 @@ use crate::text::first_match;
 
 /// Appends `text`, collapsing consecutive whitespace to one space.
 pub(super) fn push_collapsed(out: &mut String, text: &str) {
-    // Almost no line has whitespace other than spaces, so look for that first.
+    // `replace` is slow, so skip it if no byte can start whitespace other than a space.
     if first_match(text.as_bytes(), may_start_other_whitespace).is_some() {
         push_with_single_spaces(out, &text.replace(char::is_whitespace, " "));
     } else {

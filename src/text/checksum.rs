@@ -21,7 +21,7 @@ const BYTES_PER_WORD: usize = 4;
 
 /// The number of words that remain after folding.
 const TAIL_WORDS: usize = 300;
-/// The number of words that are folded before the window moves on.
+/// Words are folded one *strip* of this many at a time, so that the [`Window`] stays small.
 const STRIP_WORDS: usize = 1024;
 /// A shorter input is faster without folding.
 const MIN_FOLDED_BYTES: usize = 2048;
@@ -52,16 +52,19 @@ pub fn crc32(initial: u32, bytes: &[u8]) -> u32 {
     !update(state, last_bytes)
 }
 
-/// Returns words that lead from state 0 to the same state as `words` do from `state`.
+/// Shortens `words` to [`TAIL_WORDS`] words. Advancing state 0 over the result equals advancing `state` over `words`.
 ///
-/// x^300 + x^155 + x^117 + x^89 + 1 is a multiple of the divisor. So is its 32nd power, which has the same exponents,
-/// but counted in words. Adding a multiple does not change the remainder. A word can therefore be replaced by zero, if
-/// it is XORed into the words that come 300 − 155, 300 − 117, 300 − 89 and 300 places later. That is done to all words
-/// but the last 300. The zeros can then be left out, because they do not change state 0.
+/// x^300 + x^155 + x^117 + x^89 + 1 is a multiple of the divisor. With XOR as addition, squaring a polynomial only
+/// doubles its exponents. Squaring it five times therefore gives a multiple with the same distances between its terms,
+/// but counted in 32-bit words.
+///
+/// Adding a multiple does not change the remainder. So a word can be replaced by zero, if it is XORed into the words
+/// that come 300 − 155, 300 − 117, 300 − 89 and 300 places later. That is done to all words but the last 300. The zeros
+/// can then be left out, because they do not change state 0.
 fn fold(state: u32, words: &[Word]) -> [Word; TAIL_WORDS] {
     let (head, tail) = words.split_at(words.len() - TAIL_WORDS);
 
-    // As in `update_block`, the state is XORed into the first word.
+    // `window[0]` is XORed into the first word and no other. So this adds the state, as `update_block` does.
     let mut window: Window = [0; _];
     window[0] = state;
 
@@ -77,7 +80,8 @@ fn fold(state: u32, words: &[Word]) -> [Word; TAIL_WORDS] {
     std::array::from_fn(|at| add_earlier_words(tail[at], &window, at).to_le_bytes())
 }
 
-/// XORs the four earlier words into `word`, which is number `at` of the current strip.
+/// XORs the four earlier words into `word`. That belongs at `window[at + 300]`, so `window[at + 155]` is 300 − 155
+/// places before it.
 #[inline(always)]
 fn add_earlier_words(word: Word, window: &Window, at: usize) -> u32 {
     u32::from_le_bytes(word) ^ window[at + 155] ^ window[at + 117] ^ window[at + 89] ^ window[at]

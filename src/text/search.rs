@@ -22,14 +22,14 @@ pub fn first_match(bytes: &[u8], is_match: impl Fn(u8) -> bool + Copy) -> Option
     Some(skipped_len + index_in_rest)
 }
 
-/// Returns the total length of the whole chunks at the start of `bytes` in which no byte matches. A chunk has `N` bytes.
+/// Returns the total length of the leading whole chunks, of `N` bytes each, in which no byte matches.
 pub(super) fn skip_chunks<const N: usize>(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> usize {
     // `as_chunks` views the bytes as arrays of a fixed length.
     let (chunks, _) = bytes.as_chunks::<N>();
 
     let mut skipped_len = 0;
     for chunk in chunks {
-        // Test every byte, even after a match. An early exit would be a branch.
+        // Test every byte, even after a match, and collect the results in a number. That needs no branch.
         let mut has_match = 0;
         for byte in chunk {
             has_match |= is_match(*byte) as u8;
@@ -49,6 +49,8 @@ pub(super) fn match_bits(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> u64 {
     for (flag, byte) in flags.iter_mut().zip(bytes) {
         *flag = is_match(*byte) as u8;
     }
+
+    // A shortcut for short strings, most of which have no match.
     if flags == [0; CHUNK_BYTES] {
         return 0;
     }

@@ -44,7 +44,7 @@ impl Specials<'_> {
     fn scan_next_chunk(&mut self) {
         let bytes = self.text.as_bytes();
 
-        // Most text is plain ASCII, which the first search skips at least twice as fast as the second would.
+        // The first search is twice as fast, but stops at any byte outside of ASCII. The second continues from there.
         let mut start = self.chunk_end;
         start += skip_chunks::<CHUNK_BYTES>(&bytes[start..], is_special_or_not_ascii);
         start += skip_chunks::<CHUNK_BYTES>(&bytes[start..], starts_special);

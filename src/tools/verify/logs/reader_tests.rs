@@ -32,7 +32,8 @@ fn size_of_input_is_limited() {
     assert!(error_after(near_limit(), "ü\n").contains("the limit is 4 GiB"));
 }
 
-/// Otherwise an endless input of long lines would take minutes to reach a limit.
+/// Otherwise an endless input of long lines would take minutes to reach a limit. The marks need not be valid, because
+/// only `finish` judges them.
 #[test]
 #[ignore = "long"]
 fn long_lines_cost_less_per_byte_than_short_ones() {

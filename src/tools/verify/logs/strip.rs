@@ -18,7 +18,7 @@ use crate::types::field::parse_node_id;
 
 /// The shape of the time at the beginning of a line. Each `0` stands for any digit.
 const TIME_PATTERN: &str = "00:00:00.000";
-/// The number of digits before its first colon.
+/// The number of digits before the first colon of a time.
 const HOUR_DIGITS: usize = 2;
 /// The character that begins a colour code.
 const ESCAPE: char = '\x1b';
@@ -52,7 +52,7 @@ fn prefix_len(line: &str) -> usize {
     let bytes = line.as_bytes();
     let mut first_without_term = None;
 
-    // Skip quoted strings, and stop at each other colon, which may follow the hour of a time.
+    // Visit each colon outside of quoted strings. It may follow the hour of a time.
     let mut at = 0;
     while let Some(distance) = first_match(&bytes[at..], |byte| (byte == b'"') | (byte == b':')) {
         at += distance;
