@@ -46,12 +46,18 @@ fn lists_of_contents_have_every_section() {
     assert!(list_count >= 5, "only {list_count} lists found: the scanner is broken");
 }
 
-/// README.md quotes the first figure of client/docs/performance.md, and must follow when that is measured again.
+/// README.md quotes the figure of the cluster that it starts, and must follow when that is measured again.
 #[test]
 fn readme_quotes_the_measured_throughput() {
     let page = read("client/docs/performance.md");
-    let (_, row) = page.split_once("| writes over TCP | **").expect("the table has this row");
-    let figure = text_before(row, "**");
+    let cells_of_row = |name: &str| -> Vec<&str> {
+        let row = page.lines().find(|line| line.starts_with(&format!("| {name} |"))).expect("the table has this row");
+        row.split('|').map(str::trim).collect()
+    };
+
+    let column = cells_of_row("interface").iter().position(|title| *title == "64 bytes, image");
+    let cell = cells_of_row("writes over TCP")[column.expect("the table has this column")];
+    let figure = text_before(cell.trim_prefix("**"), "**");
 
     let quotation = format!("[about {figure} strings of 64 bytes per second]");
     assert!(read("README.md").contains(&quotation), "README.md must say {quotation}");
