@@ -138,6 +138,10 @@ impl Report<'_> {
                 }
             }
             Verdict::NotSeen => self.push_row("----", DIM, &format!("{name_and_unit}: none")),
+            Verdict::AmbiguousEntries => {
+                self.push_row("----", YELLOW, property.name());
+                self.push_indented(PROPERTY_INDENT, "no result, because two leaders in one term can hide a violation");
+            }
             Verdict::Inconclusive(violation) => {
                 self.push_row("----", YELLOW, property.name());
                 self.push_violation(violation, ". This is inconclusive: a line below may have been altered");

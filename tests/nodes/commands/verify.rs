@@ -238,6 +238,18 @@ fn one_line_can_violate_several_properties() {
     assert_eq!((report.matches("FAIL  ").count(), report.matches("PASS  ").count()), (2, 12), "{report}");
 }
 
+/// With two leaders in a term, one ID can stand for two entries, so the checks that compare entries can miss something.
+#[test]
+fn properties_about_entries_do_not_pass_after_two_leaders_in_a_term() {
+    let (exit_code, report, _) = run_verify(&["-"], include_str!("../../../client/wrong/two-votes.log"));
+    let label_of = |property: &str| report.lines().find(|line| line.contains(property)).map(|line| &line[..4]);
+
+    let labels = ["Election Safety", "Log Matching", "State Machine Safety", "Leader Completeness"].map(label_of);
+    assert_eq!((exit_code, labels), (Some(1), ["FAIL", "FAIL", "----", "----"].map(Some)), "{report}");
+    assert_eq!(report.matches("two leaders in one term can hide a violation").count(), 2, "{report}");
+    assert_eq!(label_of("Leader Append-Only"), Some("PASS"), "{report}");
+}
+
 #[test]
 fn missing_or_altered_lines_are_reported_with_location() {
     let full_output = add_marks(&valid_output());

@@ -14,6 +14,10 @@ use crate::event::{Event, EventKind};
 use crate::tools::verify::audit::Audit;
 use crate::tools::verify::property::{Property, Violation};
 
+/// The checks of these properties identify an entry by its ID, wherever the checksum of its log is unknown.
+const PROPERTIES_THAT_COMPARE_ENTRIES: [Property; 3] =
+    [Property::LogMatching, Property::StateMachineSafety, Property::LeaderCompleteness];
+
 /// The verdict on one property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -23,6 +27,8 @@ pub enum Verdict {
     NotSeen,
     /// Inconclusive: a violation was found, but it depends on an unverified line, which may have been edited.
     Inconclusive(ViolationReport),
+    /// No violation was found, but one may be hidden: a term has had two leaders, so one ID can stand for two entries.
+    AmbiguousEntries,
     /// The property is violated.
     Violated(ViolationReport),
 }
@@ -78,6 +84,8 @@ pub fn check_properties(logs: &Logs) -> Verdicts {
     let mut in_all_lines = if are_all_verified { Findings::default() } else { run_audits(lines, Scope::AllLines) };
     let check_counts = if are_all_verified { in_verified_lines.check_counts } else { in_all_lines.check_counts };
 
+    let has_term_with_two_leaders = in_verified_lines.violations.contains_key(&Property::ElectionSafety);
+
     let mut verdicts = BTreeMap::new();
     for property in Property::ALL {
         let proven = in_verified_lines.violations.remove(&property);
@@ -87,6 +95,8 @@ pub fn check_properties(logs: &Logs) -> Verdicts {
             Verdict::Violated(violations.into_report(lines))
         } else if let Some(violations) = suspected {
             Verdict::Inconclusive(violations.into_report(lines))
+        } else if has_term_with_two_leaders && PROPERTIES_THAT_COMPARE_ENTRIES.contains(&property) {
+            Verdict::AmbiguousEntries
         } else {
             let check_count = check_counts.get(&property).copied().unwrap_or(0);
             Verdict::without_violation(check_count)
