@@ -61,7 +61,7 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };
 
-        // A leader has all committed entries, so this happens only after a restore from backups.
+        // A new leader has all committed entries, so this happens only after a restore from backups.
         if snapshot_index > self.log.last().index {
             let round = leader.round;
             let short_log_report = Body::AppendEntries {
