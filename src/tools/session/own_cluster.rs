@@ -41,9 +41,14 @@ impl<C> Endpoints<C> {
         members.count() > self.listed_count / 2
     }
 
-    /// Returns whether a running node has no cluster id yet. It may soon get one, and complete a majority.
-    pub(super) fn has_reply_without_id(&self) -> bool {
-        self.listed().iter().filter_map(Endpoint::status).any(|status| status.cluster.is_none())
+    /// Returns whether waiting may show which cluster is the user's. A running node without an id may soon get one, and
+    /// complete a majority. A stopped node may return with another id, if its cluster has been replaced.
+    pub(super) fn may_ids_change(&self) -> bool {
+        let own_cluster = self.own_cluster();
+        self.listed().iter().any(|endpoint| match endpoint.status() {
+            Some(status) => status.cluster.is_none(),
+            None => endpoint.cluster.is_some() && own_cluster == OwnCluster::Unknown,
+        })
     }
 
     /// Turns each reply of a foreign node into a failed probe, so that its term and its leader count for nothing.

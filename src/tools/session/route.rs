@@ -179,7 +179,7 @@ impl<C> Route<C> {
     /// Returns whether to give up the search for a node before the timeout.
     fn should_stop_searching(&self, now: Duration) -> bool {
         if self.is_blocked_by_other_cluster() {
-            return self.endpoints.all_probed() && !self.endpoints.has_reply_without_id();
+            return self.endpoints.all_probed() && !self.endpoints.may_ids_change();
         }
         if self.keeps_searching {
             return false;

@@ -133,6 +133,21 @@ fn stopped_node_of_a_replaced_cluster_is_no_second_cluster() {
     }
 }
 
+/// The client has never seen node_2 in the old cluster, so only node_1 can show that the cluster was replaced.
+#[test]
+fn client_waits_for_a_stopped_node_whose_id_may_be_outdated() {
+    let mut client = Client::for_write([own(1, 1, 1), Node::Down, Node::Down]);
+    assert_eq!(client.run_until_sent(), sent_to("a:1", 0));
+    client.route.disconnect(client.now, "closed".into());
+
+    client.nodes = vec![Node::Down, in_cluster(3, node(2, 2, 1)), Node::Down];
+    assert_eq!(client.run_until_sent(), (None, 30_000));
+
+    client.route.begin(client.now);
+    client.nodes[0] = in_cluster(3, node(1, 2, 1));
+    assert_eq!(client.run_until_sent().0.as_deref(), Some("a:2"));
+}
+
 #[test]
 fn replacement_of_the_own_cluster_does_not_admit_the_foreign_one() {
     let mut client = Client::for_write([own(1, 1, 1), own(2, 1, 1), foreign(3)]);
