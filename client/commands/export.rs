@@ -79,8 +79,13 @@ fn report(export: &Export) -> Result<(), Failure> {
     for dir in &export.skipped_dirs {
         print_message(format_args!("skipped {}, which a reset has put aside", dir.display()));
     }
-    for warning in &export.warnings {
-        print_message(format_args!("warning: {warning}"));
+    for warnings in export.warnings.chunk_by(|first, second| first.help() == second.help()) {
+        for warning in warnings {
+            print_message(format_args!("warning: {warning}"));
+        }
+        if let Some(help) = warnings[0].help() {
+            print_message(format_args!("help: {help}"));
+        }
     }
 
     let counts = format_counts(export.string_count(), export.key_count());
@@ -89,8 +94,7 @@ fn report(export: &Export) -> Result<(), Failure> {
         return Ok(());
     }
 
-    let section = "\"The warnings of an export\" in client/docs/data.md";
-    print_message(format_args!("exported {counts}, but check the warnings: see {section}"));
+    print_message(format_args!("exported {counts}, but check the warnings"));
     Err(Failure::AlreadyReported(EXIT_MAY_BE_INCOMPLETE))
 }
 

@@ -60,6 +60,29 @@ impl Warning {
         // If damage has destroyed something that no other copy has, there is also another warning.
         !matches!(self, Warning::Damaged(_))
     }
+
+    /// Returns what the user should do, unless that is nothing, or the warning itself says it.
+    pub fn help(&self) -> Option<&'static str> {
+        let help = match self {
+            Warning::Damaged(_) | Warning::ChangingKeys => return None,
+            Warning::Gap { .. } | Warning::LostEnd { .. } | Warning::RemovedEnd { .. } | Warning::Mismatch { .. } => {
+                "look for these writes in another export, or in the APPEND lines of the log output, and add them to \
+                 the file. The damaged files are text too, but any character in them may be wrong"
+            }
+            Warning::UnknownNodes | Warning::Minority { .. } => {
+                "a minority can miss the newest writes. If you have the directories of other nodes, name those too"
+            }
+            Warning::OnlyIn { .. } => {
+                "delete the marked lines that you do not want. They are writes of a second cluster or a conflicting \
+                 log, or were never committed"
+            }
+            Warning::OtherValues { .. } => {
+                "to use those values, remove their #. If they are a whole list, also delete the list above them"
+            }
+            Warning::BeyondLimits { .. } => "to import those keys, remove their #, and delete other keys",
+        };
+        Some(help)
+    }
 }
 
 impl fmt::Display for Warning {

@@ -235,6 +235,7 @@ fn exit_code_tells_a_whole_export_from_a_doubtful_or_failed_one() {
     for part in ["wal.1 is damaged: skipped line ", "no copy has entry ", "1 string and 0 keys, but check the"] {
         assert!(stderr.contains(part), "{stderr}");
     }
+    assert_eq!(stderr.matches("\nhelp: look for these writes in another export").count(), 1, "{stderr}");
 }
 
 /// Only the file `committed` tells a log that was cut off from an interrupted write, and the restart overwrites it.
