@@ -127,7 +127,7 @@ fn print_summary(choice: &Choice, warnings: &[String]) {
     for topic in Topic::ALL {
         let name = topic.name();
         let Some(chosen) = choice.get(topic) else {
-            print_stderr(format_args!("missing  {name}: the page says how to produce it\n"));
+            print_stderr(format_args!("missing  {name}: the report says how to produce it\n"));
             continue;
         };
 

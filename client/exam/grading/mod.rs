@@ -52,6 +52,7 @@ use submissions::Submissions;
 use crate::exam::csv;
 use crate::exam::student::processes::Python;
 use crate::page::browser;
+use crate::terminal::container::in_project_container;
 use crate::terminal::file::{OutputFile, OutputFileKind, WayOut, read_head};
 use crate::terminal::options::Arguments;
 use crate::terminal::output::{
@@ -149,9 +150,10 @@ fn select_checks(only: Option<&str>) -> Result<Vec<&'static Check>, Failure> {
 fn banner(python: &Python) -> String {
     let crate_version = env!("CARGO_PKG_VERSION");
     let python_version = &python.version;
+    let warning = if in_project_container() { "" } else { " The file runs with your permissions, without a sandbox." };
     format!(
         "Exam {EXAM_VERSION} of raft-lab {crate_version}, Python {python_version}.\n\
-         The exam's number is the version of its checks. The file runs with your permissions, without a sandbox.\n"
+         The exam's number is the version of its checks.{warning}\n"
     )
 }
 

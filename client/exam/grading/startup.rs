@@ -175,7 +175,7 @@ fn diagnose_startup(world: &World, exception: &str) -> Option<String> {
     if source.trim_start().starts_with('{') && source.contains("\"cells\"") {
         Some("the file is a notebook. Export it as a Python script".to_string())
     } else if syntax_errors.iter().any(|error| exception.starts_with(error)) {
-        Some("Python cannot read the file".to_string())
+        Some("the file has a syntax error".to_string())
     } else if let Some(name) = needed_neighbour_file(world, exception) {
         Some(format!("the assignment allows only one file, but the node needs {name}"))
     } else if exception.starts_with("ModuleNotFoundError") {

@@ -111,7 +111,7 @@ fn file_that_is_not_a_node_fails_with_specific_reason() {
     let notebook = "{\"cells\": [{\"execution_count\": null}], \"nbformat\": 4}";
     thread::scope(|scope| {
         for (name, code, expected) in [
-            ("colon.py", "import sys\ndef is_leader()\n", "cannot read the file"),
+            ("colon.py", "import sys\ndef is_leader()\n", "has a syntax error"),
             ("ends.py", "print('heartbeat')\n", "node_1 exits unexpectedly\n"),
             ("prints.py", ENDLESS_PRINTING_NODE, "Is it for another assignment?"),
             ("notebook.py", notebook, "the file is a notebook. Export it as a Python script"),
