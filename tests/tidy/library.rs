@@ -31,5 +31,5 @@ fn no_item_keeps_an_old_name() {
         }
     }
 
-    fail_if_any(errors, "Delete the old name. If `cargo doc` has shown it, add a step to client/docs/changelog.md.");
+    fail_if_any(errors, "Delete the old name. If `cargo doc` has shown it, add a step to src/upgrading.rs.");
 }
