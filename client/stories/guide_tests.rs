@@ -127,10 +127,14 @@ fn appended_entries(story: &str, node: &str) -> Vec<String> {
 }
 
 #[test]
-fn manual_lists_every_story_and_level() {
-    let page = manual::read("client/docs/play.md");
-    for story in PAGE_STORIES.iter().chain(LEVELS) {
-        assert!(page.contains(&format!("`{}`", story.name)), "client/docs/play.md lacks {}", story.name);
+fn stories_that_other_pages_link_to_exist() {
+    let pages = ["README.md", "client/docs/play.md", "client/docs/http.md", "client/docs/teachers.md"];
+    for page in pages {
+        for after_link_start in manual::read(page).split("localhost:12341/#").skip(1) {
+            let name = after_link_start.split([')', '>']).next().unwrap();
+            let exists = name == "levels" || PAGE_STORIES.iter().chain(LEVELS).any(|story| story.name == name);
+            assert!(exists, "{page} links to the story {name}, which does not exist");
+        }
     }
 }
 

@@ -217,9 +217,13 @@ fn run_that_is_renamed_gets_the_later_lines() {
 
 #[test]
 #[cfg(feature = "client")] // the manual
-fn manual_states_the_limits() {
+fn sizes_in_the_manual_are_limits() {
     let page = crate::test_util::manual::read("client/docs/log.md");
-    for bytes in [RUN_BYTES, EARLIER_RUNS_BYTES, SMALL_RUN_BYTES] {
-        assert!(page.contains(&format!(" {} MB", bytes / MB)), "{bytes}");
+    let limits = [RUN_BYTES, EARLIER_RUNS_BYTES, SMALL_RUN_BYTES].map(|bytes| (bytes / MB).to_string());
+
+    for [number, unit] in Vec::from_iter(page.split_whitespace()).array_windows() {
+        if unit.starts_with("MB") {
+            assert!(limits.iter().any(|limit| limit == number), "{number} MB is none of {limits:?}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Searches all states within the bounds that tests/README.md lists. The tests are slow unless optimized.
+//! Searches all states within the bounds below. The tests are slow unless optimized.
 
 use crate::bounds::{Bounds, Delays, SMALL};
 use crate::search::search;
@@ -15,22 +15,22 @@ const FIVE_NODES_WITH_DELAYS: Bounds = Bounds { nodes: 5, writes: 0, delays: Del
 #[test]
 #[ignore = "long"]
 fn three_nodes_with_two_losses_or_delays_are_safe() {
-    assert_safe_as_documented(TWO_LOSSES);
-    assert_safe_as_documented(DELAYS);
+    assert_eq!(assert_safe(TWO_LOSSES, Rules::ALL), 4_040_391);
+    assert_eq!(assert_safe(DELAYS, Rules::ALL), 1_772_645);
 }
 
 #[test]
 #[ignore = "long"]
 fn three_nodes_with_a_returning_disk_are_safe() {
-    assert_safe_as_documented(RETURNS);
-    assert_safe_as_documented(RETURNS_AND_DELAYS);
+    assert_eq!(assert_safe(RETURNS, Rules::ALL), 2_115_340);
+    assert_eq!(assert_safe(RETURNS_AND_DELAYS, Rules::ALL), 1_962_722);
 }
 
 #[test]
 #[ignore = "long"]
 fn five_nodes_are_safe() {
-    assert_safe_as_documented(FIVE_NODES);
-    assert_safe_as_documented(FIVE_NODES_WITH_DELAYS);
+    assert_eq!(assert_safe(FIVE_NODES, Rules::ALL), 714_539);
+    assert_eq!(assert_safe(FIVE_NODES_WITH_DELAYS, Rules::ALL), 1_940_174);
 }
 
 /// Without any prefix, the same searches find the faults of `counterexamples.rs`. The one exception is the delayed vote
@@ -70,7 +70,7 @@ fn redundant_rules_are_not_needed() {
     }
 }
 
-/// Returns the number of states.
+/// Returns the number of states. That number shows if a change to the specification has made the search trivial.
 fn assert_safe(bounds: Bounds, rules: &Rules) -> usize {
     let outcome = search(Cluster::new(bounds.nodes), &bounds, rules, &INVARIANTS);
     if let Some((invariant, moves)) = outcome.violation {
@@ -78,23 +78,4 @@ fn assert_safe(bounds: Bounds, rules: &Rules) -> usize {
         panic!("with the rules {:?} off, these moves break {invariant:?}:\n{moves}", rules.off);
     }
     outcome.states
-}
-
-/// A change to the number of states also shows if a change to the specification has made the search trivial.
-fn assert_safe_as_documented(bounds: Bounds) {
-    let states = assert_safe(bounds, Rules::ALL);
-
-    let Bounds { nodes, terms, entries, writes, lost_disks, disks_return, delays } = bounds;
-    let returns = if disks_return { "yes" } else { "no" };
-    let delays = match delays {
-        Delays::Nothing => "none",
-        Delays::Replies => "a reply",
-        Delays::Any => "any",
-    };
-    let row = format!("| {nodes} | {terms} | {entries} | {writes} | {lost_disks} | {returns} | {delays} | {states} |");
-    println!("{row}");
-
-    let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/README.md")).unwrap();
-    // The table has thousands separators.
-    assert!(readme.replace(',', "").contains(&row), "tests/README.md must have the row {row}");
 }

@@ -7,10 +7,10 @@
 //! - `library.rs`: only whole modules are hidden from `cargo doc`, and no item has a second name.
 //! - `references.rs`: no reference to a file, function or heading that does not exist.
 //! - `shell_commands.rs`: the commands in the manual and in messages work in every user's shell.
-//! - `pages.rs`: README.md lists each page and quotes the measured speed, a list of contents is complete, and a warning
+//! - `pages.rs`: README.md lists each page and quotes the measured speed, a list of contents is right, and a warning
 //!   precedes a deletion.
-//! - `repairs.rs`: the page on repairs quotes the nodes' messages, and can be followed with five nodes.
-//! - `log_excerpt.rs`: the log lines in README.md look like those of the screen.
+//! - `repairs.rs`: an ERROR about a node's data names the section with its repair.
+//! - `log_excerpt.rs`: the log lines in README.md look like those of the screen, and its messages are valid.
 //!
 //! `project.rs` reads the files, and `rust_source.rs` scans Rust code.
 

@@ -21,29 +21,26 @@ fn readme_links_to_every_page() {
         }
     }
 
-    fail_if_any(errors, "Add the page to a table under \"Manual\" in README.md.");
+    fail_if_any(errors, "Add the page to the table under \"Manual\" in README.md.");
 }
 
 /// A page need not have a list of contents. `references.rs` checks that the links of such a list work.
 #[test]
-fn lists_of_contents_have_every_section() {
-    let mut errors = Vec::new();
-    let mut list_count = 0;
-    for (path, text) in pages() {
-        let Some(contents) = text.split("\n\n").find(|paragraph| paragraph.starts_with("**Contents:**")) else {
-            continue;
-        };
-        list_count += 1;
+fn lists_of_contents_match_their_pages() {
+    assert!(has_wrong_contents("# A\n\n**Contents:** [B](#b)\n\n## B\n\n## C\n"), "the scanner is broken");
 
-        let listed = Vec::from_iter(contents.split('[').skip(1).map(|link| text_before(link, "]")));
-        let headings = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("## ")));
-        if listed != headings {
-            errors.push(format!("{path}: {headings:?}"));
-        }
-    }
+    let errors = pages().into_iter().filter(|(_, text)| has_wrong_contents(text)).map(|(path, _)| path);
+    fail_if_any(errors.collect(), "List the page's sections under Contents, in their order.");
+}
 
-    fail_if_any(errors, "List these sections under Contents, in this order.");
-    assert!(list_count >= 5, "only {list_count} lists found: the scanner is broken");
+fn has_wrong_contents(page: &str) -> bool {
+    let Some(contents) = page.split("\n\n").find(|paragraph| paragraph.starts_with("**Contents:**")) else {
+        return false;
+    };
+
+    let listed = contents.split('[').skip(1).map(|link| text_before(link, "]"));
+    let headings = page.lines().filter_map(|line| line.strip_prefix("## "));
+    !listed.eq(headings)
 }
 
 /// README.md quotes the figure of the cluster that it starts, and must follow when that is measured again.
@@ -66,25 +63,32 @@ fn readme_quotes_the_measured_throughput() {
 /// The paragraph above a code block must say "delete" if a command in the block deletes data or log output.
 #[test]
 fn warning_precedes_every_command_that_deletes() {
-    let mut errors = Vec::new();
-    let mut block_count = 0;
-    for (path, text) in pages() {
-        // Prose and code blocks alternate.
-        let parts = Vec::from_iter(text.split("```"));
-        let (pairs, _) = parts.as_chunks();
-        for [prose, block] in pairs {
-            let Some(command) = block.lines().find(|line| deletes_something(line)) else { continue };
-            block_count += 1;
+    let sample = "Delete it:\n\n```\ndocker rm a\n```\n\nFinish:\n\n```\ndocker compose down\n```\n";
+    assert_eq!(deletions_without_warning(sample), ["docker compose down"], "the scanner is broken");
 
-            let paragraph = prose.trim_end().rsplit("\n\n").next().unwrap_or_default();
-            if !paragraph.to_lowercase().contains("delete") {
-                errors.push(format!("{path}: {command}"));
-            }
+    let mut errors = Vec::new();
+    for (path, text) in pages() {
+        for command in deletions_without_warning(&text) {
+            errors.push(format!("{path}: {command}"));
         }
     }
 
     fail_if_any(errors, "Say what the command deletes, in the paragraph above it.");
-    assert!(block_count >= 4, "only {block_count} blocks found: the scanner is broken");
+}
+
+fn deletions_without_warning(page: &str) -> Vec<&str> {
+    // Prose and code blocks alternate.
+    let parts = Vec::from_iter(page.split("```"));
+    let (pairs, _) = parts.as_chunks();
+
+    let mut commands = Vec::new();
+    for [prose, block] in pairs {
+        let paragraph = prose.trim_end().rsplit("\n\n").next().unwrap_or_default();
+        if !paragraph.to_lowercase().contains("delete") {
+            commands.extend(block.lines().find(|line| deletes_something(line)));
+        }
+    }
+    commands
 }
 
 fn deletes_something(command: &str) -> bool {

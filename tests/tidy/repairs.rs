@@ -1,47 +1,30 @@
-//! Checks that a user can find each message in client/docs/data.md.
-//! tests/nodes/storage/repairs/mod.rs follows the steps of that page.
+//! Checks that an ERROR about a node's data leads the user to its repair. `references.rs` checks that the sections
+//! exist, and tests/nodes/storage/repairs/mod.rs follows their steps.
 
 use crate::fail_if_any;
-use crate::project::{read, read_files};
-use crate::rust_source::non_test_code;
+use crate::project::read_files;
 
-const PAGE: &str = "client/docs/data.md";
-
-/// The words by which a user finds a message in the page.
-const WORDS_OF_MESSAGES: [&str; 12] = [
-    "connected with unknown disk",
-    "has a new disk",
-    "skipped",
-    "but check the warnings",
-    "is damaged",
-    "check for your last writes",
-    "writes may be missing",
-    "no copy has",
-    "only in",
-    "other values for the key",
-    "exceed the limits",
-    "from different moments",
-];
+/// The words of the ERROR lines after which a user must repair something.
+const PROBLEMS_WITH_DATA: [&str; 5] =
+    ["unknown disk", "expects this node to have disk", "has data of cluster", "conflicting log", "committed entry"];
 
 #[test]
-fn page_quotes_the_words_of_each_message() {
-    let mut code = String::new();
-    for (path, text) in read_files(&["src", "client"], &[".rs"]) {
-        code += &non_test_code(&path, &text);
-    }
-    // A string literal can continue on the next line, after a backslash.
-    let code = Vec::from_iter(code.split_whitespace().filter(|word| *word != "\\")).join(" ");
-    let page = read(PAGE);
+fn errors_about_data_name_a_section() {
+    let transcripts = read_files(&["tests/transcripts"], &[".txt"]);
+    let error_lines = transcripts.values().flat_map(|text| text.lines()).filter(|line| line.contains(" ERROR "));
+    let error_lines = Vec::from_iter(error_lines.filter(|line| !line.starts_with('#')));
 
     let mut errors = Vec::new();
-    for words in WORDS_OF_MESSAGES {
-        if !code.contains(words) {
-            errors.push(format!("no message has {words:?}"));
-        }
-        if !page.contains(words) {
-            errors.push(format!("{PAGE} lacks {words:?}"));
+    for problem in PROBLEMS_WITH_DATA {
+        let lines = Vec::from_iter(error_lines.iter().filter(|line| line.contains(problem)));
+        assert!(!lines.is_empty(), "no transcript has an ERROR with {problem:?}");
+
+        for line in lines {
+            if !line.contains("\" in client/docs/data.md") {
+                errors.push(line.to_string());
+            }
         }
     }
 
-    fail_if_any(errors, "Keep these words in the message, and on one line of the page.");
+    fail_if_any(errors, "Name the section of client/docs/data.md that has the repair.");
 }

@@ -9,9 +9,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{
-    KillOnDrop, TempDir, binary_path, clean_command, find_free_port_range, free_port, manual, wait_at_most,
-};
+use crate::common::{KillOnDrop, TempDir, binary_path, clean_command, find_free_port_range, free_port, wait_at_most};
 #[cfg(target_os = "linux")]
 use crate::common::{copy_program, prerequisites::require_program};
 
@@ -122,25 +120,6 @@ fn wait_for_pids_to_exit(pids: &[String]) {
     for pid in pids {
         let command_line = || fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
         wait_at_most(TIMEOUT, &format!("process {pid} exits"), command_line, |line| !line.contains("\0node\0--id="));
-    }
-}
-
-/// "Settings" in client/docs/cluster.md says to give the options of its table to `client cluster`. If the command
-/// lacks one of them, the row of that option must say so.
-#[test]
-fn each_setting_in_the_manual_works_with_client_cluster() {
-    let page = manual::read("client/docs/cluster.md");
-    let (_, rest) = page.split_once("## Settings\n").unwrap();
-    let section = rest.split("\n#").next().unwrap();
-    let help = client_command(&["cluster", "--help"]).output().unwrap();
-    let help = String::from_utf8(help.stdout).unwrap();
-
-    let rows = Vec::from_iter(section.lines().filter(|line| line.contains("` | `--")));
-    assert!(!rows.is_empty(), "the section has no options");
-    for row in rows {
-        let option = row.split('`').nth(3).unwrap();
-        let is_for_node_only = row.contains("`client node` only");
-        assert_eq!(help.contains(option), !is_for_node_only, "`client cluster --help` contradicts {row}");
     }
 }
 

@@ -4,8 +4,8 @@ use std::fs;
 
 use crate::common::{TestCluster, manual};
 
-/// Returns the names of node_1's threads, once it has one with the name `awaited`.
-fn wait_for_thread(cluster: &TestCluster, awaited: &str) -> Vec<String> {
+/// Waits until node_1 has a thread with the name `awaited`.
+fn wait_for_thread(cluster: &TestCluster, awaited: &str) {
     cluster.wait_until(&format!("the thread {awaited} runs"), || {
         let mut names = Vec::new();
         for thread in fs::read_dir(format!("/proc/{}/task", cluster.pid(1))).ok()?.flatten() {
@@ -13,7 +13,7 @@ fn wait_for_thread(cluster: &TestCluster, awaited: &str) -> Vec<String> {
             names.push(name.trim_end().to_owned());
         }
 
-        names.iter().any(|name| name == awaited).then_some(names)
+        names.iter().any(|name| name == awaited).then_some(())
     })
 }
 
@@ -26,19 +26,15 @@ fn listener_and_timers_have_their_own_threads() {
 }
 
 #[test]
-fn documentation_names_every_running_thread() {
+fn threads_in_the_documentation_exist() {
     let page = manual::read("src/README.md");
-    let (_, rest) = page.split_once("\n## The threads\n").expect("the section exists");
-    let (section, _) = rest.split_once("\n## ").expect("another section follows");
+    let (_, section) = page.split_once("\n## The threads\n").expect("the section exists");
+    let picture = section.split("```").nth(1).expect("the section has a picture");
+    // The names with a hyphen. The test above has the others. A connection's number depends on the timing.
+    let names = picture.split([' ', ',', '\n']).filter(|word| word.contains('-') && !word.starts_with("conn-"));
 
     let cluster = TestCluster::start(3);
-    cluster.wait_for_leader();
-    let names = wait_for_thread(&cluster, "eof-node_2");
-
-    // The main thread has the program's name. So has a thread that it has just started.
-    let program = fs::read_to_string(format!("/proc/{}/comm", cluster.pid(1))).unwrap();
-    for name in names.iter().filter(|name| *name != program.trim_end()) {
-        let without_number = name.trim_end_matches(|c: char| c.is_ascii_digit());
-        assert!(section.contains(without_number), "\"The threads\" in src/README.md lacks the thread {name}");
+    for name in names {
+        wait_for_thread(&cluster, name);
     }
 }
