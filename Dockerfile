@@ -24,7 +24,8 @@ USER raft
 # LISTEN cannot do that, because it would also override the port in PEERS.
 ENV DATA_DIR=/data RAFT_LAB_IMAGE=1
 EXPOSE 1234
-# Check that this node responds. The request involves no other node and is not logged.
+# Check that this node responds. The request involves no other node and is not logged. If `--peers` gives the
+# node an IP address, it answers at 127.0.0.1 only with `--listen 0.0.0.0:1234`.
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5s --retries=3 \
   CMD ["client", "--cluster", "127.0.0.1:1234", "--timeout", "2", "status"]
 CMD ["node"]

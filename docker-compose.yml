@@ -94,8 +94,9 @@ services:
     volumes: ["output:/output"]
     command: ["demo", "--at-start"]
 
-  # The target of `docker exec lab client …`, which avoids the seconds that `run --rm client` takes to start. It
-  # publishes no ports, so it runs even if the ports of `web` are taken.
+  # The target of `docker exec lab client …`, which avoids the seconds that `run --rm client` takes to start. Some
+  # versions of Compose also copy the output of `run` into the terminal of `up`. The container publishes no ports, so it
+  # runs even if the ports of `web` are taken.
   #
   # Since Compose 2.39, `up` stops showing the output of a manually restarted container, so `watch --restarted` relays
   # that output. Compose 1 shows it itself, so the command skips `watch` if COMPOSE_PROJECT_NAME is unset, as it is in

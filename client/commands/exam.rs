@@ -7,7 +7,7 @@ use crate::terminal::options::{Action, Command};
 pub const COMMAND: Command = Command {
     usage: "exam FILE…",
     summary: "Test your own Python node",
-    help: "Run your Python file as three nodes and test it: first with the four runs of
+    help: "Run your Python file as three nodes and test it: first with the four examples of
 the Raft assignment, then with harder cases. For each failure, the report shows
 the requirement, the calls to your node that violate it, a hint, and a command
 to replay the failure in the browser.
@@ -22,7 +22,8 @@ Options:
   --save DIR      Save each failure as a standalone web page in DIR, and remove
                   the page of a check that no longer fails
   --csv FILE      Write the results as CSV. With -, the CSV goes to standard
-                  output and the reports go to standard error
+                  output and the reports go to standard error. A table that is
+                  not ASCII starts with a byte order mark
 
 Examples:
   client exam node_JaneDoe.py

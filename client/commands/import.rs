@@ -34,8 +34,8 @@ pub const COMMAND: Command = Command {
     usage: "import [OPTIONS] FILE",
     summary: "Write a file of `client export` into an empty cluster",
     help: "Write the strings and keys of FILE, which `client export` has printed, into an
-empty cluster. If FILE is -, read standard input. The strings get new indexes
-and terms.
+empty cluster. If FILE is -, read standard input. It may be in UTF-8 or UTF-16.
+The strings get new indexes and terms.
 
 Nothing is written if the file is cut off or has an invalid line, or if the
 cluster has other data. After an interruption, run the same command again.

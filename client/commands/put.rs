@@ -25,7 +25,8 @@ Examples:
   client put a --        Store an empty list
 
 Retries never apply a write twice. After a timeout, the error says whether the
-write may still be committed. The key \"log\" is append-only.
+write may still be committed. The key \"log\" is append-only. A key cannot be
+deleted, but its list can be emptied.
 
 Limits: 256 bytes for KEY, 1024 values, and 65536 bytes in total.
 

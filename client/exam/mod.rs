@@ -8,6 +8,14 @@
 //! - `grading/checks.rs` lists the checks of `client exam`. A check sets up a situation and then inspects the calls.
 //!   For example, `grading/votes.rs` requests two votes in one term and then calls `check_double_vote`.
 //!
+//! # Limits
+//!
+//! - In virtual time, a node must not start other programs, wait inside a library's C code, or compute for more than
+//!   2 s at a time, because it cannot be paused there. The exam then checks nothing, and names the line if it can. It
+//!   does not notice a program that `os.system` starts.
+//! - If the nodes use other calls than the assignment's with each other, the exam checks only what the client sees. If
+//!   they communicate in a way that it cannot trace, such as a shared file, a check is inconclusive instead of failed.
+//!
 //! # Modules
 //!
 //! Each module uses only modules that are listed below it.

@@ -1,4 +1,4 @@
-//! The limits on the size of the kept output. "Size" in client/docs/log.md states them for users.
+//! The limits on the size of the kept output. "Size" in client/docs/log.md states the main ones for users.
 
 use std::io;
 use std::path::Path;

@@ -9,7 +9,7 @@
 //!
 //! 1. Add a row to the table.
 //! 2. Add a field to `Settings`, and set it in `validate`.
-//! 3. Describe it under "Settings" in client/docs/cluster.md.
+//! 3. If users of Compose need it, add it to docker-compose.yml, and to "Settings" in client/docs/cluster.md.
 
 use std::iter::Peekable;
 use std::ops::RangeInclusive;

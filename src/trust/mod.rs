@@ -15,6 +15,13 @@
 //! lost data then no longer matters: each node of that majority has all earlier entries, and no candidate that lacks
 //! the Readmit can win.
 //!
+//! # Which losses the cluster survives
+//!
+//! Three nodes survive the loss of one disk at a time, and five nodes the loss of two, under two conditions:
+//!
+//! - The disks were registered before the loss. Until then, nobody can notice it, and `client status` shows a warning.
+//! - No other node is empty. A node that is down might be, and the empty nodes could then form a new cluster.
+//!
 //! # Example
 //!
 //! Entry ids are written `index@term`.

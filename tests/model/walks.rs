@@ -1,4 +1,5 @@
 //! Repeats random sequences of moves on the real `Raft`. They go far beyond the bounds of the exhaustive search.
+//! `CASES=20` makes 20 times as many moves as `CASES=1`.
 
 use raft_lab::text::random::Random;
 

@@ -33,7 +33,7 @@ steps and of claims about their results. The command shows each step with its
 log lines, and checks each claim. The last line is PASS NAME or FAIL NAME.
 
 STORY is a built-in story (name or number), a file, or `-` for standard input.
-`four-runs` means the Raft assignment's runs, and `all` all built-in stories.
+`four-runs` means the Raft assignment's examples, and `all` all stories.
 Without STORY, they are listed. To write your own, see client/docs/stories.md.
 
 Options:

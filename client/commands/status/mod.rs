@@ -30,7 +30,7 @@ Columns:
   applied    Highest index that the node has applied
   lag        Number of entries behind the highest known commit index
   snapshot   Last entry in the node's snapshot, if any node has one
-  peers up   Number of other nodes that it is connected to
+  peers up   Number of other nodes that it is connected to, even frozen ones
 
 Lines below the table report stale leaders, active faults, slow disks, busy
 nodes, missing entries, nodes that others cannot connect to, and nodes that the

@@ -3,6 +3,14 @@
 //! No call reads a node's log, so the check compares the lists in which the nodes keep both strings. A node may have
 //! several, or keep its log in another form. In doubt, the nodes pass. Only the positions of the strings and the length
 //! are compared, because correct nodes may add different data to an entry, such as the time of its arrival.
+//!
+//! The comparison is skipped, and so cannot fail, if:
+//!
+//! - a node keeps its log in something other than a list or a deque.
+//! - the log has a string only inside a longer text, and not as a whole entry or a field of one.
+//! - a node also has both strings elsewhere, such as in a dict or a file.
+//! - all nodes have both strings in split form elsewhere (`student/held/split.py`).
+//! - the exam has retried an append.
 
 use raft_lab::text::truncate_chars;
 

@@ -1,5 +1,5 @@
-//! Checks that a student's nodes print a line for each kind of event. The wording does not matter. Times are in virtual
-//! seconds.
+//! Checks that a student's nodes print a line for each kind of event. The wording does not matter, and standard error
+//! counts too. Times are in virtual seconds.
 //!
 //! The check has two *trials*, which are separate runs of the nodes. The first tests the output for vote requests and
 //! elections, and the second for heartbeats and log entries. A failure comes with a story that reproduces it in

@@ -3,6 +3,10 @@
 //!
 //! These checks are not graded, because the assignment's code template does not say that a leader steps down.
 //! `two_leaders.rs` causes the election, and has the part of the rule that is graded.
+//!
+//! The first part is inconclusive if there is no leader, if a node has exited, or if the follower starts no election.
+//! The second is inconclusive if the leader's heartbeats have stopped even before it is asked for its vote, or if it no
+//! longer answers `is_leader()` afterwards.
 
 use raft_lab::http::xml_rpc::MethodResponse;
 use raft_lab::types::NodeId;

@@ -3,7 +3,7 @@
 //
 // fold.js computes the *state* from the log lines of the nodes. It includes the faults that the reader has injected: a
 // node can be paused, and a link can be cut, or drop, delay or hold messages. The messages in flight are known only in
-// a simulation.
+// a simulation. The page does not notice a node that has started with the data of another cluster.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { fold, meaning, messages } = Page;

@@ -1,5 +1,5 @@
 // The tab Save: saves the run as one HTML file, which opens anywhere without a network, or as the log that `client
-// verify` judges.
+// verify` judges. It cannot save a run from before the web server started: `client columns` does that.
 (() => {
   const { Page } = /** @type {any} */ (window);
   const { button, clock, make, say } = Page;

@@ -3,6 +3,10 @@
 //! `leader_receive_log` appends a string to the replicated log, like an `append` request. `is_leader` is handled like
 //! `status`. If the connection closes without a response, Python resends the call, which could append the string twice.
 //! Every call that reaches the raft loop therefore gets a response.
+//!
+//! A leader returns `False` once no majority has replied to it for the shortest election timeout, by default 6 s. From
+//! then on, it rejects each call without appending the string, until a majority replies again. Otherwise a call waits
+//! up to 60 s for its commit. Heartbeats are 2 s apart, so followers that stall for 4 s can already cause a `False`.
 
 use super::inbound::{Connection, ReplyChannel};
 use crate::http::xml_rpc::{MethodCall, MethodResponse, Value};

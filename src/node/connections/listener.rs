@@ -22,7 +22,8 @@ use crate::wire::socket;
 
 /// `EMFILE` and `ENFILE`: the process or the system has run out of file descriptors.
 const OUT_OF_FILES_ERRNOS: [i32; 2] = [24, 23];
-/// The limit on open files to assume without /proc. It is the lowest common value: the default on macOS.
+/// The limit on open files to assume without /proc. It is the lowest common value: the default on macOS. A node on
+/// macOS or Windows therefore accepts at most 144 clients.
 const DEFAULT_OPEN_FILES: usize = 256;
 
 /// Creates as many slots as the limit on open files allows.

@@ -1,4 +1,6 @@
-//! Additions to the Raft paper. The other files of `raft/` contain the algorithm of the paper.
+//! Additions to the Raft paper that have a file of their own. The other files of `raft/` follow the paper, and in
+//! `progress.rs` and `reads.rs` also Ongaro's thesis. There, the word "Extension" marks the calls to these files, and
+//! smaller additions.
 //!
 //! Availability:
 //!

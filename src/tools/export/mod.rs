@@ -30,6 +30,18 @@
 //! 4. `replay.rs` applies each completed log to the node's state machine, which skips retries and refused writes.
 //! 5. `merge.rs` takes the state of the most up-to-date log, and adds the writes that only other logs have.
 //! 6. `losses.rs` warns of the entries that may be missing.
+//!
+//! # What it can get wrong
+//!
+//! - Some losses cause no warning. The copies look complete if all are old, or have lost the end of their logs together
+//!   with the file `committed`.
+//! - Writes that were never acknowledged can appear, and the strings of conflicting logs or of two clusters can be in
+//!   an unexpected order.
+//! - A snapshot remembers only the latest writes of recent sessions. So a retried string can appear twice, marked
+//!   `only in`.
+//! - Suppose that two conflicting logs have an equal string at the same index and term, and one has it in a snapshot.
+//!   The export may then have that string only once.
+//! - A later write to a key can hide that a conflicting log had other values for that key.
 
 mod copies;
 mod fill;

@@ -1,4 +1,7 @@
 //! Works out on which day a log line was printed. A line shows only the time of day, but a run may go on past midnight.
+//!
+//! The day is wrong if a node was stopped for 24 hours, if it was paused for 22 hours, or if its clock was set back
+//! while it was stopped.
 
 use std::time::Duration;
 

@@ -71,7 +71,7 @@ fn endless_input_is_refused_within_4_gb() {
     }
 }
 
-/// client/docs/verify.md has this figure.
+/// `client verify --help` has this figure.
 #[test]
 #[ignore = "long"]
 fn two_million_ordinary_lines_need_less_than_2_gb() {

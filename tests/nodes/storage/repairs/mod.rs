@@ -7,7 +7,8 @@
 //! - `verdict` looks for each write afterwards.
 //! - `backups` follows `client/docs/backup.md`.
 //!
-//! A seed fixes the writes and the damage, but not the timing. So the same seed can lead to either repair.
+//! A seed fixes the writes and the damage, but not the timing. So the same seed can lead to either repair. This damages
+//! and repairs 60 clusters instead of 4: `FULL=1 SEED=17 cargo test --test nodes random_damage -- --ignored`
 
 mod accident;
 mod backups;
