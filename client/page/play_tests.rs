@@ -241,10 +241,9 @@ fn assert_manual_lists_differences(heading: &str, support_of: fn(&CommandHelp) -
 
 #[test]
 fn manual_lists_all_properties() {
-    let page = crate::manual::read("client/docs/verify.md");
     for property in Property::ALL {
         let row = format!("| `{}` | {property} |", property.short_name());
-        assert!(page.contains(&row), "client/docs/verify.md lacks this row:\n{row}");
+        assert!(MANUAL.contains(&row), "client/docs/stories.md lacks this row:\n{row}");
     }
 }
 

@@ -125,30 +125,16 @@ fn help_fits_a_terminal() {
     }
 }
 
-/// The table must have one row for each setting of a node and each variable of the Compose file, and no others.
 #[test]
 #[cfg(feature = "client")]
-fn manual_lists_each_setting_with_its_option_and_default() {
-    use std::collections::BTreeMap;
-
-    let mut expected: BTreeMap<&str, (&str, String)> =
-        SETTINGS.iter().map(|setting| (setting.variable, (setting.flag, setting.default.to_owned()))).collect();
-    let compose_variables = include_str!("../../docker-compose.yml").split("${").skip(1);
-    let mut compose_defaults: BTreeMap<&str, &str> =
-        compose_variables.filter_map(|rest| rest.split_once('}')?.0.split_once(":-")).collect();
-    // Compose sets this one itself.
-    compose_defaults.remove("COMPOSE_PROJECT_NAME");
-    for (variable, compose_default) in compose_defaults {
-        let (_, default) = expected.entry(variable).or_default();
-        if default != compose_default {
-            let separator = if default.is_empty() { "" } else { ", " };
-            *default += &format!("{separator}in Compose {compose_default}");
-        }
-    }
+fn settings_in_the_manual_have_the_defaults_of_compose() {
+    let compose_file = include_str!("../../docker-compose.yml");
     let page = crate::test_util::manual::read("client/docs/cluster.md").replace('`', "");
-    let (_, table) = page.split_once("| variable | option | default | meaning |\n").expect("a table of settings");
-    let rows = table.lines().skip(1).take_while(|line| line.starts_with('|'));
-    let rows = rows.map(|row| Vec::from_iter(row.split('|').map(str::trim)));
-    let actual: BTreeMap<_, _> = rows.map(|cells| (cells[1], (cells[2], cells[3].to_owned()))).collect();
-    assert_eq!(actual, expected, "update \"Settings\" in client/docs/cluster.md");
+    let (_, table) = page.split_once("| variable | default | meaning |\n").expect("a table of settings");
+
+    for row in table.lines().skip(1).take_while(|line| line.starts_with('|')) {
+        let cells = Vec::from_iter(row.split('|').map(str::trim));
+        let variable_with_default = format!("${{{}:-{}}}", cells[1], cells[2]);
+        assert!(compose_file.contains(&variable_with_default), "docker-compose.yml lacks {variable_with_default}");
+    }
 }

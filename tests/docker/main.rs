@@ -214,6 +214,7 @@ for path in glob.glob('/files/good.py') + glob.glob('/out/**/good.py', recursive
     );
     let report = String::from_utf8_lossy(&exam_output.stdout);
     assert!(report.contains("2 of 2 checks: votes done"), "with -t, the exam must show its progress: {report}");
+    assert!(!report.contains("without a sandbox"), "the container is a sandbox: {report}");
     // The report suggests a command that reproduces the failure. It must match the command in client/docs/exam.md.
     let hint = report.split_once("See it: ").and_then(|(_, rest)| rest.split_once(" broken.py story.lab.3.."));
     let (command, _) = hint.unwrap_or_else(|| panic!("{report}"));
@@ -492,13 +493,13 @@ fn fresh_five_node_cluster_is_usable(cluster: &ComposeCluster) {
     let response = docker(&["exec", "node_2", "bash", "-c", request]);
     assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
     // The manual's commands must check and save the log output of all five.
-    let report = run_manual_command(readme::command("client verify"), "");
+    let report = run_manual_command(&readme::verify_command(), "");
     let saved = run_manual_command(readme::save_command().trim_end_matches("> run.log"), "");
     assert!(report.contains(&format!(" lines from {} (", FIVE_NODES.join(", "))), "{report}");
     assert_eq!(saved.matches(" START ").count(), 5, "{saved}");
 }
 
-/// Runs the partition example of client/docs/http-exercises.md. The HTTP server can reach both sides of the partition,
+/// Runs the partition example of client/docs/http.md. The HTTP server can reach both sides of the partition,
 /// and normally forwards a write to the majority. The query `?only=node` restricts a write to the node that owns the
 /// port.
 fn http_write_succeeds_only_in_majority_partition(cluster: &ComposeCluster) {

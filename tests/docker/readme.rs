@@ -56,6 +56,11 @@ fn page_command(page: &str, part: &str) -> String {
     manual::read(page).lines().filter(is_command).find(|line| line.contains(part)).expect(part).to_owned()
 }
 
+/// Returns the manual's command that checks the newest run.
+pub fn verify_command() -> String {
+    page_command("client/docs/verify.md", "exec lab client verify")
+}
+
 /// Returns the manual's command that saves the log output.
 pub fn save_command() -> String {
     page_command("client/docs/verify.md", "> run.log")
@@ -80,7 +85,7 @@ fn save_run(command: &str) -> String {
 
 /// Checks the log output, saves it, and checks the file, with the manual's commands. All reports must list `runs`.
 pub fn check_and_save(runs: &[&str]) {
-    let kept_report = run_readme_command("client verify");
+    let kept_report = run_manual_command(&verify_command(), WORK_DIR);
     let screen_report =
         run_manual_command("docker compose logs | docker exec -i lab client verify -; test $? = 3", WORK_DIR);
     assert!(screen_report.contains(": INCOMPLETE: this output has no marks"), "{screen_report}");
@@ -194,6 +199,6 @@ pub fn walk_through_works_with_pre_vote(cluster: &ComposeCluster) {
     let output = save_run(&while_down(&save_command()));
     assert!(!output.contains("pre-vote off") && output.contains("PRE-CAND"), "{output}");
     assert!(output.lines().all(|line| line.contains(" #")), "{output}");
-    let verify_first_run = while_down(&format!("{} --run 1", command("client verify")));
+    let verify_first_run = while_down(&format!("{} --run 1", verify_command()));
     assert!(run_manual_command(&verify_first_run, WORK_DIR).contains("\nrun 1: "));
 }

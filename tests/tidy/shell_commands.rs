@@ -2,6 +2,7 @@
 
 use crate::fail_if_any;
 use crate::project::read_files;
+use crate::rust_source::text_before;
 
 /// A piece of text counts as a command if one of its words is in `PROGRAMS`, or starts with one of `LOCAL_URLS`.
 const PROGRAMS: &[&str] = &["docker", "docker-compose", "cargo", "client", "curl", "printf"];
@@ -18,37 +19,51 @@ const SHELL_NAMES: &[&str] = &["bash", "zsh", "PowerShell", "Linux"];
 /// arguments, and an unquoted `?` as a wildcard. zsh is the default shell of macOS.
 #[test]
 fn commands_can_be_pasted_into_every_shell() {
-    let roots =
-        ["README.md", "docker-compose.yml", "Dockerfile", "src", "client", "tests/README.md", "tests/releases.md"];
+    let roots = ["README.md", "docker-compose.yml", "Dockerfile", "src", "client", "tests/README.md"];
     let mut files = read_files(&roots, &[".md", ".yml", "Dockerfile", ".rs", ".js", ".html"]);
     files.retain(|path, _| !path.ends_with("tests.rs"));
 
-    let mut errors = Vec::new();
-    let mut command_count = 0;
-    for (path, text) in files {
-        let mut context = Context::default();
-        for (line_index, line) in text.lines().enumerate() {
-            context.advance_to(line);
-            let commands = commands_in(line, &path, &context);
-            command_count += commands.len();
+    let errors = files.iter().flat_map(|(path, text)| shell_errors(path, text));
+    fail_if_any(
+        errors.collect(),
+        "A command must work unchanged in bash, zsh and PowerShell, or the text above it must name its shell. A page \
+         can say \"for bash and zsh\" once, before its first section.",
+    );
+}
 
-            let mut problems: Vec<&str> = commands.iter().flat_map(|command| problems_of(command, &context)).collect();
-            // PowerShell takes the colon for a part of the variable's name. This is checked in the whole line, because
-            // `commands_in` may cut a command at the quote before `$PWD`.
-            if line.contains("$PWD:") {
-                problems.push("PowerShell needs ${PWD}:");
-            }
-            for problem in problems {
-                errors.push(format!("{path}:{}: {problem}: {}", line_index + 1, line.trim()));
-            }
+#[test]
+fn shell_can_be_named_above_the_command_or_at_the_top_of_the_page() {
+    let error_count = |top: &str, above: &str| {
+        let page = format!("# Title\n\n{top}\n\n## Section\n\n{above}\n\n```\nPRE_VOTE=on docker compose up\n```\n");
+        shell_errors("page.md", &page).len()
+    };
+
+    assert_eq!(error_count("It runs on Linux.", "Type:"), 1);
+    assert_eq!(error_count("It runs on Linux.", "In bash and zsh:"), 0);
+    assert_eq!(error_count("The commands are for\nbash and zsh.", "Type:"), 0);
+}
+
+fn shell_errors(path: &str, text: &str) -> Vec<String> {
+    let top_of_page = text_before(text, "\n## ").replace('\n', " ");
+    let page_names_shell = path.ends_with(".md") && top_of_page.contains("for bash and zsh");
+
+    let mut errors = Vec::new();
+    let mut context = Context { page_names_shell, ..Context::default() };
+    for (line_index, line) in text.lines().enumerate() {
+        context.advance_to(line);
+        let commands = commands_in(line, path, &context);
+
+        let mut problems: Vec<&str> = commands.iter().flat_map(|command| problems_of(command, &context)).collect();
+        // PowerShell takes the colon for a part of the variable's name. This is checked in the whole line, because
+        // `commands_in` may cut a command at the quote before `$PWD`.
+        if line.contains("$PWD:") {
+            problems.push("PowerShell needs ${PWD}:");
+        }
+        for problem in problems {
+            errors.push(format!("{path}:{}: {problem}: {}", line_index + 1, line.trim()));
         }
     }
-
-    assert!(command_count > 200, "only {command_count} commands found: the scanner is broken");
-    fail_if_any(
-        errors,
-        "A command must work unchanged in bash, zsh and PowerShell, or the text above it must name its shell.",
-    );
+    errors
 }
 
 /// What a reader sees above the current line. A *block* is a paragraph, a table or a Markdown code block. The last line
@@ -70,6 +85,8 @@ struct Context<'a> {
     /// The latest line of text, which will introduce the next block.
     next_introduction: &'a str,
     in_code_block: bool,
+    /// Whether the top of the page names the shell of all its commands.
+    page_names_shell: bool,
 }
 
 impl<'a> Context<'a> {
@@ -142,7 +159,7 @@ fn problems_of(command: &str, context: &Context) -> Vec<&'static str> {
     }
 
     let needs_shell = sets_variable(command) || SHELL_SPECIFIC_SYNTAX.iter().any(|syntax| command.contains(syntax));
-    let is_shell_named = SHELL_NAMES.iter().any(|name| context.text.contains(name));
+    let is_shell_named = context.page_names_shell || SHELL_NAMES.iter().any(|name| context.text.contains(name));
     if needs_shell && !is_shell_named {
         problems.push("shell-specific syntax without the shell's name above it");
     }
@@ -208,31 +225,37 @@ const DOCKER_RUN_WITH_MOUNT: &str = "docker run --rm -l com.docker.compose.proje
 
 #[test]
 fn docker_commands_work_in_every_installation() {
+    let sample = r#"Run `docker run -v "${PWD}:/w" -w /w raft-lab client verify`, and `docker rm node_1`."#;
+    assert_eq!(docker_errors(sample).len(), 2, "the scanner is broken");
+
     let mut errors = Vec::new();
-    let mut checked_run_count = 0;
     for (path, text) in read_files(&["README.md", "src", "client"], &[".md", ".rs"]) {
-        for piece in text.split(['`', '\n']) {
-            let Some(start) = piece.find("docker ") else { continue };
-            let command = &piece[start..];
-
-            for (avoided_text, reason) in AVOIDED_IN_DOCKER_COMMANDS {
-                if command.contains(avoided_text) {
-                    errors.push(format!("{path}: {command}: {reason}"));
-                }
-            }
-
-            let has_mount = command.contains(r#":/w" "#); // the end of `-v "${PWD}:/w"`
-            let runs_client_with_mount = has_mount && command.contains(" raft-lab client");
-            let runs_shell = command.contains(" raft-lab sh ");
-            if runs_client_with_mount || runs_shell {
-                checked_run_count += 1;
-                if !command.starts_with(DOCKER_RUN_WITH_MOUNT) {
-                    errors.push(format!("{path}: {command}: start with {DOCKER_RUN_WITH_MOUNT}"));
-                }
-            }
+        for error in docker_errors(&text) {
+            errors.push(format!("{path}: {error}"));
         }
     }
 
-    assert!(checked_run_count >= 5, "only {checked_run_count} commands found: the scanner is broken");
     fail_if_any(errors, "This command fails or does harm for some users, or differs from the others.");
+}
+
+fn docker_errors(text: &str) -> Vec<String> {
+    let mut errors = Vec::new();
+    for piece in text.split(['`', '\n']) {
+        let Some(start) = piece.find("docker ") else { continue };
+        let command = &piece[start..];
+
+        for (avoided_text, reason) in AVOIDED_IN_DOCKER_COMMANDS {
+            if command.contains(avoided_text) {
+                errors.push(format!("{command}: {reason}"));
+            }
+        }
+
+        let has_mount = command.contains(r#":/w" "#); // the end of `-v "${PWD}:/w"`
+        let runs_client_with_mount = has_mount && command.contains(" raft-lab client");
+        let runs_shell = command.contains(" raft-lab sh ");
+        if (runs_client_with_mount || runs_shell) && !command.starts_with(DOCKER_RUN_WITH_MOUNT) {
+            errors.push(format!("{command}: start with {DOCKER_RUN_WITH_MOUNT}"));
+        }
+    }
+    errors
 }

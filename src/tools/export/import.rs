@@ -324,7 +324,7 @@ fn check_encoding(tokens: &mut Tokens) -> Result<(), TextError> {
     if sample != ENCODING_SAMPLE {
         return Err(tokens.error(format_args!(
             "{} has become {}, so a program has garbled all text that is not ASCII. For PowerShell, see \
-             client/docs/systems.md",
+             client/docs/troubleshooting.md",
             quote(ENCODING_SAMPLE),
             quote(&sample)
         )));

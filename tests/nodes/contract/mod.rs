@@ -1,4 +1,4 @@
-//! Tests the two promises of tests/releases.md.
+//! Tests the two promises under "What a release promises" in tests/README.md.
 //!
 //! 1. What the user docs show to programs keeps working: the commands, flags and exit codes (`programs`, `marks`), the
 //!    HTTP routes and JSON fields (`http`), the lines of the protocol (`line_protocol`, `other_nodes`), the Docker

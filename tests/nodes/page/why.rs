@@ -154,7 +154,7 @@ fn caption_explains_stalled_write_retry_and_stale_log() {
     browser.wait_until(&caption_contains(&format!("Timers are paused on node_{voter}.")));
 }
 
-/// Begins with the steps that `client/docs/http-exercises.md` gives for task 1 of the key/value assignment.
+/// Begins with the steps that `client/docs/http.md` gives for task 1 of the key/value assignment.
 #[test]
 #[ignore = "needs chromedriver"]
 fn story_controls_update_caption_and_url() {

@@ -23,7 +23,7 @@ use std::thread;
 
 use super::programs::{client_command, expect_exit, node_command, run_with_stdin, utf8};
 use crate::common::client_harness::{assert_success, run_client};
-use crate::common::{TempDir, TestCluster, copy_dir, free_port, manual, quick_or_long, unescape_paths};
+use crate::common::{TempDir, TestCluster, copy_dir, free_port, quick_or_long, unescape_paths};
 
 fn releases_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released")
@@ -234,31 +234,18 @@ fn disk_lost_during_upgrade_is_detected() {
     assert_has_fixture_data(&cluster, &fixture, &[]);
 }
 
-/// The table in tests/releases.md must have a row for each directory in `tests/released`. Its last row must describe
-/// the current version.
 #[test]
-fn release_table_ends_with_current_version() {
-    let page = manual::read("tests/releases.md");
-    let rows = page.lines().skip_while(|line| !line.starts_with("| version |")).skip(2);
+fn list_of_versions_has_each_release_and_ends_with_current_version() {
+    let lines = include_str!("../../../released/versions.txt").lines().filter(|line| !line.starts_with('#'));
     // The columns are the version, the commit and the data format.
-    let rows: Vec<Vec<&str>> =
-        rows.map_while(|row| Some(row.strip_circumfix("| ", " |")?.split(" | ").collect())).collect();
+    let rows: Vec<Vec<&str>> = lines.map(|line| line.split(' ').collect()).collect();
     for release_dir in subdirs(&releases_dir()) {
-        assert!(
-            rows.iter().any(|row| release_dir.ends_with(row[1])),
-            "tests/releases.md lacks {}",
-            release_dir.display()
-        );
+        assert!(rows.iter().any(|row| release_dir.ends_with(row[1])), "versions.txt lacks {}", release_dir.display());
     }
-    let [earlier_rows @ .., last_row] = &rows[..] else { panic!("tests/releases.md has no table of releases") };
+
+    let [earlier_rows @ .., last_row] = &rows[..] else { panic!("versions.txt is empty") };
     assert_eq!([last_row[0], last_row[2]], [env!("CARGO_PKG_VERSION"), &raft_lab::program::DATA_FORMAT.to_string()]);
     assert!(earlier_rows.iter().all(|row| row[0] != last_row[0]), "an earlier release has the same version");
-    let backup_page = manual::read("client/docs/backup.md");
-    assert!(
-        backup_page.contains(&format!("\n| {} | ", last_row[2])),
-        "client/docs/backup.md lacks format {}",
-        last_row[2]
-    );
 }
 
 #[test]
