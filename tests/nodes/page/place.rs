@@ -140,7 +140,7 @@ pub fn assert_reload_and_back_keep_the_place(browser: &Browser) {
     browser.run_script("Page.run.step(1); Page.run.step(1)");
     wait_for_story(browser, "split-vote");
     browser.run_script("history.back()");
-    wait_for_stop(browser, "The rule: a node keeps");
+    wait_for_stop(browser, sentences_of("leader-crash").last().unwrap());
     browser.run_script("history.forward()");
     wait_for_story(browser, "split-vote");
 
