@@ -33,8 +33,8 @@ steps and of claims about their results. The command shows each step with its
 log lines, and checks each claim. The last line is PASS NAME or FAIL NAME.
 
 STORY is a built-in story (name or number), a file, or `-` for standard input.
-`four-runs` means the Raft assignment's examples, and `all` all stories.
-Without STORY, they are listed. To write your own, see client/docs/stories.md.
+`four-runs` means the Raft assignment's examples, and `all` every built-in
+story. Without STORY, they are listed. To write one, see client/docs/stories.md.
 
 Options:
   --live           Use the running cluster instead of a temporary one. It needs
